@@ -1,12 +1,12 @@
-"""Runs at Python's start if PEER_UPSTREAMS is set. `peerage/http/_file` does the rest.
+"""Runs at Python's startup if PEER_UPSTREAMS is set, and loads `peerage/http/_file`, which applies that variable.
 
-Up to Python 3.14, `peerage.pth` calls it. From 3.15 on, `peerage.start` does (PEP 829), also without the variable.
+`peerage.pth` calls it up to Python 3.14. From 3.15 on, `peerage.start` does (PEP 829), even if the variable is unset.
 
-Every child process inherits that variable, and importing peerage takes a hundred times as long as this module. So it
-lies outside of the package, and imports the package only after the program has imported an HTTP library.
+Every child process inherits that variable, and importing peerage takes a hundred times as long as this module. So this
+module lies outside the package, and imports the package only after the program has imported an HTTP library.
 
-The first process checks the file, and leaves its text in the environment. Each of its descendants can fall back on that
-text, whether it was forked or executed.
+The first process validates the file that the variable names, and leaves its text in the environment. Each of its
+descendants can fall back on that text, whether it was forked or executed.
 """
 
 from __future__ import annotations
@@ -40,11 +40,11 @@ _AWAITED = {*COVERED, *UNCOVERED, "httpx", "peerage.http", "tornado.httpserver"}
 
 
 def begin() -> None:
-    """Check the file unless an ancestor has, and wait for the first HTTP library."""
+    """Validate the file unless an ancestor process has done so, and hook the import of the first HTTP library."""
     source = os.environ.get(VARIABLE, "").strip()
     if not source or _Finder.source:  # a virtual environment runs its .pth files twice
         return
-    if _is_own_command():  # it sends no request, and is needed most when something is wrong
+    if _is_own_command():  # the command sends no request, and must work when the file is invalid
         return
     if source.lower() == OBSERVE:
         source = OBSERVE
@@ -61,7 +61,7 @@ def begin() -> None:
 
 
 def _is_own_command() -> bool:
-    """Return whether this Python runs the script `peerage`, or the module."""
+    """Return whether this process runs the command `peerage`, as a script or with `-m`."""
     arguments = getattr(sys, "argv", None) or [""]  # an embedded Python may have none
     if arguments[0] != "-m":
         return os.path.basename(arguments[0]) == "peerage"
@@ -77,7 +77,7 @@ def _first_text(path: str) -> str:
 
 
 def _check_in_child(path: str) -> bytes:
-    """Check the file in a forked child, and return its text. If the file is wrong, end this process.
+    """Check the file in a forked child, and return its text. If the file is invalid, exit this process.
 
     Raising would not do, because Python only prints an exception from a .pth file, and then runs the program.
     """
@@ -98,7 +98,7 @@ def _check_in_child(path: str) -> bytes:
 
 
 def _check(path: str, writer: int) -> NoReturn:
-    """Check the file, and exit. Write "+" and its text to the pipe if it is valid, or else print the mistake."""
+    """Validate the file, and exit. Write "+" and its text to the pipe if it is valid, or else print the error."""
     try:
         del os.environ[VARIABLE]  # any Python that starts during the check would check the file again
         from peerage.http._file import applying
@@ -125,9 +125,9 @@ def _load() -> None:
 
 
 class _Finder:
-    """An import hook that wraps the loader of each awaited module, which the other finders locate.
+    """An import hook that lets the other finders locate each module of `_AWAITED`, and then wraps its loader.
 
-    The finders of tracers may ask this one again during that search.
+    The import hooks of tracing libraries may call this finder again during that search.
     """
 
     source = ""
@@ -172,7 +172,7 @@ class _Loader:
         try:
             self._loader.exec_module(module)
         except BaseException:
-            # Python is about to do the same, and the program may go on with another library.
+            # Python is about to remove the failed module too, and the program may continue with another library.
             sys.modules.pop(spec.name, None)
             raise
         finally:

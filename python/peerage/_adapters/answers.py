@@ -1,5 +1,5 @@
-"""Recognizes the exceptions that state an answer, such as "not found", and not a failure. This is the default of
-`expected`.
+"""Recognizes the exceptions that are an answer, such as "not found", and not a failure. This test is the default of the
+option `expected`.
 
 Classes are known by their package and name, so no library is imported. An attribute such as `code = 404` on any other
 class means nothing.
@@ -13,7 +13,7 @@ from typing import Any
 TRY_AGAIN = 408, 429
 DENIALS = 401, 403
 
-# The errors that have no status, but mean "not found", "forbidden" or "bad request".
+# These exceptions have no HTTP status, but mean "not found", "forbidden" or "bad request".
 ANSWERS = {
     ("django", "BadRequest"),
     ("django", "Http404"),
@@ -59,7 +59,7 @@ def states_an_answer(error: BaseException) -> bool:
         return True
     if ("botocore", "ClientError") in classes:
         return _is_answer_of_aws(vars(error).get("response") or {})
-    if ("aiohttp", "HttpProcessingError") in _classes_of(error.__cause__):  # it calls a malformed response a 400
+    if ("aiohttp", "HttpProcessingError") in _classes_of(error.__cause__):  # aiohttp gives a malformed response a 400
         return False
     for holder in error, vars(error).get("response"):  # most SDKs keep their client's response
         if (status := _status_of(holder)) is not None:
@@ -70,7 +70,7 @@ def states_an_answer(error: BaseException) -> bool:
 
 
 def states_a_denial(error: BaseException) -> bool:
-    """Return whether an answer refuses its caller's credentials, and so may not hold for another caller."""
+    """Return whether an exception rejects its caller's credentials, and so may not apply to another caller."""
     classes = _classes_of(error)
     if not GROUPS.isdisjoint(classes):
         return any(map(states_a_denial, getattr(error, "exceptions", ())))
@@ -102,7 +102,7 @@ def _headers_of(holder: object) -> list[tuple[bytes, bytes]]:
 
 
 def _is_answer_of_aws(response: dict[str, Any]) -> bool:
-    """Judge the parsed response of botocore. AWS sends its rate limits and timeouts as a 400 with an error code."""
+    """Return whether botocore's response is an answer. AWS sends rate limits and timeouts as a 400 with a code."""
     retries = sys.modules.get("botocore.retries.standard")
     retried = [
         *getattr(getattr(retries, "ThrottledRetryableChecker", None), "_THROTTLED_ERROR_CODES", ()),

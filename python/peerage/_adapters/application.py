@@ -1,4 +1,4 @@
-"""Tells the application's modules from those of libraries, for the checks of state that a key misses."""
+"""Tells the application's modules from those of libraries, for the checks of state that a cache key lacks."""
 
 from __future__ import annotations
 

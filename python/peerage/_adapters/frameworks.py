@@ -1,4 +1,4 @@
-"""Fills the seams `jobs` and `frameworks` of `_node/seams.py`, which describes each member. It imports no framework."""
+"""Implements the seams `jobs` and `frameworks`, which `_node/seams.py` describes. It imports no framework."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class WebFrameworks:
         if settings is None:
             return []
         names = [os.environ.get("DJANGO_SETTINGS_MODULE")]
-        if settings.configured:  # after `settings.configure`, there is no module of settings
+        if settings.configured:  # after `settings.configure`, there is no settings module
             names = [settings.SETTINGS_MODULE, getattr(settings, "ROOT_URLCONF", None)]
         return [name for name in names if isinstance(name, str)]
 

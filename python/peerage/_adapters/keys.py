@@ -1,4 +1,4 @@
-"""Fills the seam `frameworks` of `_keys`: recognizes the objects of web frameworks among a function's arguments.
+"""Implements the seam `frameworks` of `_keys`: recognizes the objects of web frameworks among a function's arguments.
 
 These are Django's lazy objects, FastAPI's markers such as `Depends(...)`, and the response that FastAPI or Django Ninja
 hands to a route. Classes are looked up in `sys.modules`, so no framework is imported.

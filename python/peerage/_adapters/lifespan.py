@@ -1,5 +1,4 @@
-"""Speaks ASGI's lifespan protocol around an application, so that this process's nodes start before the application
-starts, and close before it ends."""
+"""Wraps an application in ASGI's lifespan protocol, to start this process's nodes before it and close them with it."""
 
 import logging
 import traceback
@@ -27,7 +26,7 @@ class NodeLifespan:
         self.app = app
 
     def _expect_caches(self) -> None:
-        django_caches.backends()  # opening them makes their node
+        django_caches.backends()  # opening the backends creates their node
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "lifespan":
@@ -79,7 +78,7 @@ class NodeLifespan:
     async def _complete_startup(self) -> Message:
         """Start the nodes that the application's startup has made, and return the message that ends the startup.
 
-        Only now is it known whether the application makes a `Peers` of its own."""
+        Only at this point is it known whether the application creates a `Peers` of its own."""
         try:
             self._expect_caches()
             await astart_all()

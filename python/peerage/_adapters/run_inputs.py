@@ -1,4 +1,4 @@
-"""Fills the seam for web frameworks (_cache/seams.py). The code for Flask is loaded once the program imports Flask."""
+"""Implements the seam for web frameworks (_cache/seams.py). The code for Flask loads once the program imports Flask."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Frameworks:
             return None
         try:
             templates.watch()
-        except BaseException:  # an interruption
+        except BaseException:  # such as a KeyboardInterrupt
             reads.unwatch(watched)
             raise
         return functools.partial(reads.unwatch, watched)

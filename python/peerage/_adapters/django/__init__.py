@@ -1,1 +1,1 @@
-"""What peerage knows of Django, apart from its ORM."""
+"""Adapts peerage to Django, apart from its ORM."""

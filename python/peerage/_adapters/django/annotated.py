@@ -1,7 +1,7 @@
 """Learns which attributes of Django's rows come from queries, for `testing.verify`.
 
-A row does not say whether an attribute is an annotation, or was set by the application, as a time of loading is.
-An annotation that may come from the clock or from chance counts as the latter, because it differs in a right result.
+A row does not say whether an attribute is an annotation, or was set by the application, as a load time would be. An
+annotation that may depend on the clock or on randomness counts as the latter: it differs even in a correct result.
 """
 
 from __future__ import annotations

@@ -1,16 +1,16 @@
-"""Makes the key of an async call on the thread of its Django request.
+"""Builds the cache key of an async call on the thread of its Django request.
 
 Django runs a request's sync middleware and its queries on one thread. The event loop sees nothing of that thread's
-connections and thread-locals, so a tenant that lives there is unknown on the loop. A tenant that async code has set
-may in turn be unknown on the thread. So both places are asked, and the thread counts unless only the loop knows a
-tenant.
+connections and thread-locals, so a tenant that lives there is unknown on the loop. A tenant that async code has set may
+in turn be unknown on the thread. So the key is built in both places, and the thread's key wins unless only the loop
+knows a tenant.
 
 asgiref keeps the values of a `Local` in the context, but shows them only on a thread to which it has carried that
 context itself. It has not done so for a loop that got its task by `run_coroutine_threadsafe`. So `adopt_locals` makes
 the values visible on the loop before the loop is asked.
 
-The thread may itself be waiting for the call, so it gets one second to answer. A verb waits longer only if a thread's
-answer has once been the one that counts, and the loop knows no tenant.
+The thread may itself be waiting for the call, so it gets one second to answer. A cache operation waits longer only if
+the thread's key has won over a different key before, and the loop knows no tenant.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ T = TypeVar("T")
 log = logging.getLogger("peerage")
 
 SETTING = "PEERAGE_KEYS_NEED_THREAD"
-# The wait for the thread has steps, so that a stall of the event loop costs only one.
+# The wait for the thread is split into steps, so that a stall of the event loop uses up only one step.
 STEPS = 10
 STEP_S = 0.1
 CHOICES_MAX = 4096
@@ -53,10 +53,10 @@ WAITS = (
 
 
 class Failure(enum.Enum):
-    """Stands for a result that a place could not give."""
+    """Stands for a result that the event loop or the thread could not give."""
 
     RAISED = enum.auto()  # the function has raised, as it may where there is no tenant
-    NO_THREAD = enum.auto()  # no query could run either: the task has outlived its request, or runs on its thread
+    NO_THREAD = enum.auto()  # the task has outlived its request, or runs on its thread, so no query could run either
     BUSY = enum.auto()  # the thread has not answered in time
 
 
@@ -74,7 +74,7 @@ class Place(enum.Enum):
 
 class Found(NamedTuple):
     place: Place
-    value: Any  # what the function has given there, or Failure.RAISED
+    value: Any  # the function's result in that place, or Failure.RAISED
 
     def value_or(self, function: Callable[[], T]) -> T:
         """Return the value. If there is none, call the function again, so that it raises for its caller."""
@@ -117,7 +117,7 @@ def _announce() -> None:
 
 
 async def ask(function: Callable[[], Any], *, has_deadline: bool = True) -> Any:
-    """Return what the function gives on the thread of this task's queries, or a Failure."""
+    """Call the function on the thread that runs this task's queries, and return its result or a Failure."""
     if _is_this_thread():
         return Failure.NO_THREAD
     _announce()
@@ -140,9 +140,9 @@ async def ask(function: Callable[[], Any], *, has_deadline: bool = True) -> Any:
 
 
 class _Deadline:
-    """Cancels the current task after the wait for the thread, as `asyncio.timeout` does from Python 3.11 on.
+    """Cancels the current task when the wait for the thread times out, as `asyncio.timeout` does from Python 3.11 on.
 
-    A second task with `asyncio.wait` would make each async verb a third slower.
+    A second task with `asyncio.wait` would make each async cache operation a third slower.
     """
 
     def __init__(self) -> None:
@@ -158,22 +158,22 @@ class _Deadline:
             self._has_cancelled = self._task.cancel()
 
     def stop(self) -> bool:
-        """End the wait, and return whether only the deadline has cancelled the task. Python 3.10 can't see others."""
+        """Stop the timer, and return whether only it has cancelled the task. Python 3.10 can't see other causes."""
         self._timer.cancel()
         has_cancelled, self._has_cancelled = self._has_cancelled, False
         return has_cancelled and getattr(self._task, "uncancel", int)() <= self._cancellations
 
 
 def _is_this_thread() -> bool:
-    """Return whether a sync view has started this event loop, as by `asyncio.run`. If asgiref hides that, the deadline
-    ends the wait."""
+    """Return whether this event loop runs on the request's own thread, as when a sync view calls `asyncio.run`. If
+    asgiref does not reveal that, the deadline ends the wait."""
     request = SyncToAsync.thread_sensitive_context.get(None)
     executor = request and SyncToAsync.context_to_thread_executor.get(request)
     return threading.current_thread() in getattr(executor, "_threads", ())
 
 
 class KeySource:
-    """Chooses the place for the keys that one piece of the application's code makes, such as a KEY_FUNCTION.
+    """Chooses between the event loop and the request's thread for one source of keys, such as a KEY_FUNCTION.
 
     Its methods take `make`, which gives the keys of one call, and `probe`, which gives a hashable value that depends on
     the tenant as `make` does, but not on the call.
@@ -181,7 +181,7 @@ class KeySource:
 
     def __init__(self) -> None:
         self._has_chosen_thread = False  # a thread's answer has once been preferred to a different answer of the loop
-        # The place that counts, by what `probe` gives on the loop and on the thread.
+        # The chosen place, keyed by the results of `probe` on the loop and on the thread.
         self._choices: dict[tuple[Any, Any], Place] = BoundedDict(CHOICES_MAX)
 
     async def make(self, make: Callable[[], T], probe: Callable[[], Any]) -> T:
@@ -205,13 +205,13 @@ class KeySource:
         return found if type(found) is bytes else b""
 
     async def find(self, make: Callable[[], Any], probe: Callable[[], Any]) -> Found:
-        """Return the place that counts, and what `make` gives there."""
+        """Return the place whose key wins, and the result of `make` there."""
 
         def on_thread() -> tuple[Any, Any]:
             there = _tried(make)
             return there, None if there == here else _tried(probe)
 
-        # Ask now, because another task may change the loop's tenant while this one waits.
+        # Call both before the wait, because another task may change the loop's tenant meanwhile.
         here = _tried(make)
         probed_here = _tried(probe)
         answer = await ask(on_thread)
@@ -237,7 +237,7 @@ class KeySource:
         return Found(Place.THREAD, there)
 
     async def _choose(self, probed: tuple[Any, Any], make: Callable[[], Any], here: Any, there: Any) -> Place:
-        """Choose between two different answers. That takes a new thread, so each pair of tenants is judged once."""
+        """Choose between two different keys. That needs a new thread, so the choice is cached per pair of tenants."""
         if (place := self._choices.get(probed)) is None:
             place = await _knowing_place(make, here, there)
             if probed[0] != probed[1]:
@@ -248,8 +248,8 @@ class KeySource:
 async def _knowing_place(make: Callable[[], Any], here: Any, there: Any) -> Place:
     """Return the place that knows a tenant.
 
-    If both do, the loop's counts only if this task has set it. A thread-local of the loop's thread may be left from
-    the import of a module.
+    If both do, the loop's tenant wins only if this task has set it. A thread-local of the loop's thread may be left
+    over from the import of a module.
     """
     if here == (bare := await _without_tenant(make)):
         return Place.THREAD

@@ -29,18 +29,18 @@ NAMES = (
     "PEERAGE_KEYS_NEED_THREAD",
 )
 
-SIMILARITY_MIN = 0.85  # for a name that may be another library's
+SIMILARITY_MIN = 0.85  # the threshold for a misspelling, if the name may belong to another library
 
 
 def truth_of(value: object) -> bool | None:
-    """Read a truth value as the PEER_ variables are read. Return None if it is none."""
+    """Parse a boolean by the rules of the PEER_ variables. Return None if the value is not a boolean."""
     if not isinstance(value, (str, int)):
         return None
     return FLAGS.get(str(value).strip().lower())
 
 
 def switch(settings: object, name: str, *, default: bool = False) -> bool:
-    """Return a setting that is on or off. Any other value that Python takes for true is on, with a warning."""
+    """Return a boolean setting. An unrecognized truthy value counts as True, with a warning."""
     value = getattr(settings, name, default)
     if value is True or not value:
         return bool(value)
@@ -50,7 +50,7 @@ def switch(settings: object, name: str, *, default: bool = False) -> bool:
 
 
 def warn_of_ignored(settings: object, configured: Collection[str]) -> None:
-    """Log the misspelt settings, and those in the wrong place. `configured` has the keywords that `Peers` has got."""
+    """Warn of misspelt settings and of those in the wrong place. `configured` holds the keywords passed to `Peers`."""
     module = sys.modules.get(getattr(settings, "SETTINGS_MODULE", None) or "")
     given = {*dir(settings), *(name for name in dir(module) if name.upper() in NAMES)}
     variables = {setting.variable: setting.keyword for setting in SETTINGS if "PEER" in setting.variable}
@@ -68,7 +68,7 @@ def warn_of_ignored(settings: object, configured: Collection[str]) -> None:
 
 
 def _meant_by(name: str) -> str | None:
-    """Return the setting that a name closely resembles, or of which it lacks only the prefix."""
+    """Return the setting that a name closely resembles, or that it matches apart from the missing prefix."""
     if f"PEERAGE_{name}" in NAMES and name.startswith("WATCH"):
         return f"PEERAGE_{name}"
     if name[0] not in "Pp":

@@ -1,6 +1,6 @@
-"""Notices what a cached function reads of the request of Flask. `../run_inputs.py` offers that to caches.
+"""Tracks what a cached function reads from Flask's request. `../run_inputs.py` connects this to the caches.
 
-reads.py      notices what a run reads of the request, the session and `g`; templates.py is for context processors
+reads.py      tracks reads of the request, the session and `g`; templates.py does that for context processors
 vary.py       says which of those reads a `vary` covers
-returned.py   reads from the source of a `vary` what it returns
+returned.py   infers from the source code of a `vary` what it returns
 """

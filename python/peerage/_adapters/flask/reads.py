@@ -1,8 +1,8 @@
-"""Notices what a run reads of Flask's `request`, `session` and `g`. Flask-Login keeps its user in `g`.
-The request's context has its flashed messages and callbacks, and its URL adapter has the visitor's host.
+"""Tracks what a run (one execution of a cached function) reads from Flask's `request`, `session` and `g`. Flask-Login
+keeps its user in `g`. The request context holds flashed messages and callbacks, and its URL adapter holds the host.
 
-Templates get the real objects, so watching Flask's proxies would not be enough. While a run goes on, each of these
-objects therefore has a subclass of its class, which reports every access. Requests without a miss pay nothing.
+Templates get the real objects, so watching Flask's proxies would not be enough. During a run, each object's class is
+therefore replaced by a subclass that reports every access. Requests without a cache miss have no overhead.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ CONTAINERS = "accept_languages", "args", "cookies", "form", "headers", "values"
 # Flask's own reads don't count: it looks up the request's blueprint to render a template or to build a URL, and the
 # dict of `g` to set an attribute. Flask-SQLAlchemy keeps a list of the queries in `g`, for debugging.
 OWN_READERS = "flask.app", "flask.ctx", "flask.wrappers", "flask_sqlalchemy.record_queries"
-# What is read for these functions goes into a log line, or into an inner call's key, which is an input of its own.
-# Whole packages won't do, since their decorators run the application's code. If a library renames one of these
+# Reads within these functions are ignored: they go into a log line, or into an inner call's key, a separate input.
+# Whole packages can't be listed, since their decorators run the application's code. If a library renames one of these
 # functions, its reads count again, which costs hits and leaks nothing.
 BYSTANDERS = {
     ("logging", "_log"),
@@ -42,8 +42,8 @@ BYSTANDERS = {
     ("sentry_sdk.scope", "capture_event"),
     ("structlog._base", "_process_event"),
 }
-PRESENCE = "in"  # the view of a read that only asks whether a key is there
-CONTAINER = "container"  # the view of a read that only fetches one of the CONTAINERS
+PRESENCE = "in"  # the `view` of a read that only tests whether a key exists
+CONTAINER = "container"  # the `view` of a read that only fetches one of the CONTAINERS
 
 T = TypeVar("T")
 
@@ -64,14 +64,14 @@ CALLBACK = object()  # an input of a run that calls `after_this_request`
 HOST = Read("request", ".host")
 LANGUAGES = Read("request.accept_languages")
 FLASHES = Read("flashed messages")
-# What the use of an attribute of the request's context means. Flask 3.2 has renamed the first.
+# The input that each attribute of the request context stands for. Flask 3.2 renamed `flashes` to `_flashes`.
 OF_CONTEXT = {"flashes": FLASHES, "_flashes": FLASHES, "_after_request_functions": CALLBACK}
 
 _lock = real_lock()
 _watchers: dict[int, int] = {}  # how many runs watch each object, by its id
-_containers: dict[int, dict[int, object]] = {}  # the watched ones, by the ids of their request and of themselves
+_containers: dict[int, dict[int, object]] = {}  # the watched containers, by request id and then by their own id
 _bases: dict[type, type] = {}  # the original class of each of our subclasses
-# A run, and the dict that takes its reads with their values while they are diverted.
+# While reads are diverted, this holds the run, and the dict that records its reads and their values.
 _diverted: ContextVar[tuple[Run, dict[Read, object]] | None] = ContextVar("peerage.flask_reads", default=None)
 
 
@@ -92,7 +92,7 @@ def watch(run: Run) -> list[Any]:
 
 
 def unwatch(watched: list[Any]) -> None:
-    """Give these objects their own classes back, unless another run still watches them."""
+    """Restore the original classes of these objects, unless another run still watches them."""
     with _lock:
         for held in watched:
             if count := _watchers.pop(id(held), 1) - 1:
@@ -196,14 +196,14 @@ def _for_any_access(base: Any, holder: str) -> dict[str, Any]:
             _note(read, value, sys._getframe(1))
 
     def reduce(held: object, protocol: int) -> Any:
-        """Let a pickle name the object's own class."""
+        """Make pickle record the object's original class."""
         maker, *rest = base.__reduce_ex__(held, protocol)
         return base if maker is type(held) else maker, *rest
 
     def cache_key(held: object) -> object:
         """Return the key that a watched multi-dict would have with its original class.
 
-        A key can't be made of the subclass, because that can't be found in its module.
+        The subclass can't be part of a key, because it can't be looked up in its module.
         """
         from ..._keys.arguments import state_of
 
@@ -233,11 +233,11 @@ def _reporting(base: Any, holder: str, method: str) -> Callable[..., Any]:
 
 
 def _reporting_result(base: Any, method: str) -> Callable[..., Any]:
-    """Return a method of `accept_languages` whose result is the value of its read, so that `vary` can return that."""
+    """Wrap a method of `accept_languages` so that its result is the value of the read, which `vary` can return."""
 
     def report(held: object, *args: Any, **kwargs: Any) -> Any:
         value = diverting({}, getattr(base, method), held, *args, **kwargs)
-        if type(value) is str:  # a match is one of the caller's constants, and only a copy shows where it came from
+        if type(value) is str:  # a match is the caller's own constant, so only a copy has a traceable identity
             value = "".join(list(value))
         _note(_match_of(*args, **kwargs) if method == "best_match" else LANGUAGES, value, sys._getframe(1))
         return value
@@ -279,7 +279,7 @@ def _for_url_adapter(base: Any) -> dict[str, Any]:
 
 
 def _note(read: Read, value: object, reader: FrameType | None) -> None:
-    """Note a read for the current run. `reader` is its frame, or None if Flask reads for the application."""
+    """Record a read for the current run. `reader` is the reading frame, or None if Flask reads for the application."""
     run = collecting.get()
     if run is None or (reader is not None and reader.f_globals.get("__name__") in OWN_READERS):
         return
@@ -303,7 +303,7 @@ def _augmenting_reads(code: CodeType) -> set[int]:
 
 
 def _is_bystander(frame: FrameType | None) -> bool:
-    """Return whether the frame works for one of the BYSTANDERS, which can't affect the run's result."""
+    """Return whether the frame runs within one of the BYSTANDERS, which can't affect the run's result."""
     while frame is not None:
         module = frame.f_globals.get("__name__", "")
         if module.startswith(("peerage._cache.loading", "peerage._cache.batches")):

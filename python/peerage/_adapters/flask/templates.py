@@ -1,4 +1,4 @@
-"""Counts what a context processor of Flask reads only when a template or its helper uses a value that it may define.
+"""Counts the reads of a Flask context processor only if a template or its helper uses a value that it may define.
 
 Flask runs all processors for each template, and Flask-Login's loads the user. So their reads are diverted, and travel
 with the template's variables, which report each use. Unless its source shows fixed names, a processor may define any
@@ -19,7 +19,7 @@ from ..._native import collecting
 from .reads import Read, diverting
 from .returned import has_fixed_keys
 
-# A key among a template's variables: the reads behind each name, and under None those behind any other.
+# The key of a template variable that maps each name to the reads it depends on. The entry None covers all other names.
 READS = "_peerage_reads"
 OF_FLASK = "config", "g", "get_flashed_messages", "request", "session", "url_for"
 BUILT_IN = *OF_FLASK, "cycler", "dict", "joiner", "lipsum", "namespace", "range"
@@ -61,9 +61,9 @@ def _using_all(method: Callable[..., Any], variables_of: Callable[[Any], Any] = 
 
 
 class _Variables(dict[str, Any]):
-    """The variables of a template, which count the reads behind a name when it is looked up.
+    """Holds the variables of a template. Looking up a name counts the reads that its value depends on.
 
-    A copy uses all names: Python calls `keys` to copy a dict that has its own `__iter__`.
+    Copying counts as using all names: Python calls `keys` to copy a dict that has its own `__iter__`.
     """
 
     __contains__ = _using_one(dict.__contains__)
@@ -148,7 +148,7 @@ def _updating(context_class: Any, update: Callable[..., None]) -> Callable[..., 
 
 
 def _may_be_edited(app: Any) -> bool:
-    """Return whether a signal's receiver gets the values before the template. Sentry's uses none of them."""
+    """Return whether a signal receiver gets the values before the template does. Sentry's receiver uses none."""
     signal = sys.modules["flask"].before_render_template
     receivers = signal.receivers_for(app) if getattr(signal, "receivers", None) else ()
     return any(getattr(each, "__module__", "") != "sentry_sdk.integrations.flask" for each in receivers)
@@ -157,7 +157,7 @@ def _may_be_edited(app: Any) -> bool:
 def _watching_parent(new_context: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(new_context)
     def make_context(*args: Any, **kwargs: Any) -> Any:
-        """Let Jinja copy the variables without using them, as for an include, and watch the copy."""
+        """Let Jinja copy the variables, as for an include, without counting that as a use. Then watch the copy."""
         context = new_context(*map(_unwatched, args), **kwargs)
         if type(context.parent) is dict and READS in context.parent:
             context.parent = _Variables(context.parent)

@@ -1,8 +1,8 @@
-"""Finds the reads of Flask that a cache's `vary` does not cover.
+"""Finds the reads of Flask's request that a cache's `vary` does not cover.
 
-A `vary` covers a value if it reads it, and returns it or its id. Reading is not enough: `g.user.shop_id` does not tell
-two users apart. Nor is equality, since the user 1 may be in the shop 1, so the source of `vary` must show what it
-returns. The functions of `vary` are called once more for this, and only after a run that has read something.
+A `vary` covers a value if it reads the value and returns it or its id. Reading is not enough: `g.user.shop_id` does not
+tell two users apart. Nor is equality, since user 1 may be in shop 1, so the source of `vary` must show what it returns.
+The functions of `vary` are called once more for this, and only after a run that has read something.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from .returned import CHOICE, IN, Path, Place, paths_of
 
 BABEL = Read("g", "._flask_babel")  # Flask-Babel remembers the visitor's locale and time zone there
 ACCEPT_LANGUAGE = Read("request.headers", "['accept-language']")
-CURRENT_USER = Read("g", "._login_user")  # Flask-Login's
+CURRENT_USER = Read("g", "._login_user")  # Flask-Login keeps its user there
 IDS = "id", "pk", "get_id"
 
 
@@ -51,7 +51,7 @@ def uncovered(reads: Collection[Read], variation: Variation | None) -> list[Read
 def name_of(reads: list[Read]) -> str:
     """Return the name of one of these reads for the log, as the application spells it.
 
-    Flask-Login's user comes first, because loading it reads much else.
+    Flask-Login's user comes first, because loading it causes many other reads.
     """
     if any(read[:2] == CURRENT_USER[:2] for read in reads):
         return "Flask-Login's current_user"
@@ -61,7 +61,7 @@ def name_of(reads: list[Read]) -> str:
 
 
 def _covered_by(vary: Callable[[], object], reads: dict[Read, object], parts: dict[Place, object]) -> Iterator[Read]:
-    """Yield those reads of a `vary` function for which a part of its result stands."""
+    """Yield those reads of a `vary` function that a part of its result represents."""
     found: dict[Read, set[Place]] = {}  # the places of the parts that stand for each read
     code = getattr(vary, "__code__", None)
     paths = paths_of(code, code.co_filename) if code else frozenset()
@@ -73,7 +73,7 @@ def _covered_by(vary: Callable[[], object], reads: dict[Read, object], parts: di
         if not (has_choice or _is_shared(value)):  # a helper may have returned this very object
             found[read] |= {at for at, part in parts.items() if part is value}
     for read, places in found.items():
-        # If the user 1 is in the shop 1, a single 1 does not show which of the two is returned.
+        # If user 1 is in shop 1, a single 1 in the result does not show which of the two ids was returned.
         rivals = {other[:2] for other in found if found[other] & places}
         if read == BABEL or (places and len(rivals) <= len(places)):
             yield read
@@ -89,7 +89,7 @@ def _has_locale(parts: Iterable[object]) -> bool:
 
 
 def _values_of(reads: dict[Read, object]) -> Iterator[tuple[Read, object]]:
-    """Yield each read with its value. That of a missing key is None."""
+    """Yield each read with its value. The value of a missing key is None."""
     for read, value in reads.items():
         plain = Read(read.holder, read.part)
         yield (plain if read.view == CONTAINER else read), value
@@ -127,12 +127,12 @@ def _id_of(value: Any, name: str) -> object:
 
 
 def _is_shared(value: object) -> bool:
-    """Return whether Python has one object for all values that equal this one."""
+    """Return whether Python interns this value, so that all equal values are the same object."""
     return value is None or isinstance(value, int | enum.Enum) or (isinstance(value, str | bytes) and len(value) < 2)
 
 
 def _stands_for(part: object, value: object) -> bool:
-    """Return whether a part of what `vary` returns is this value, or this value as a text."""
+    """Return whether a part of what `vary` returns is this value, or this value as a string."""
     if part is value or (type(part) is type(value) and part == value):
         return True
     return type(part) is str and type(value) in (int, uuid.UUID) and part == str(value)

@@ -1,6 +1,6 @@
-"""The exceptions of HTTP clients, and the rules of HTTP that several features share.
+"""Handles the exceptions of HTTP clients, and holds the rules of HTTP that several features share.
 
-plugin.py       fills the core's seam for exceptions
+plugin.py       implements the core's extension point for exceptions
 adapters.py     the interface of `of_*.py`, which convert the requests and responses of one client each
 bodies.py       gets the bodies of those responses
 unsendable.py   keeps the copy of a request from being sent without its credentials

@@ -15,13 +15,13 @@ from .unsendable import client_class
 
 
 class Adapter(NamedTuple):
-    """Converts the objects of one class. Their fields may hold all that an exception may hold."""
+    """Converts the objects of one class to fields and back. A field may hold anything that an exception may hold."""
 
     path: str  # the module and name of the class
     to_fields: Callable[[Any, Bodies], Fields]
-    from_fields: Callable[[Any, Fields], Any]  # it gets the class
+    from_fields: Callable[[Any, Fields], Any]  # its first argument is the class
     takes_subclasses: bool = False
-    only_in: str = ""  # the class of the exceptions that may hold such an object, if not all may
+    only_in: str = ""  # if set, only exceptions of this class may hold such an object
 
     def takes(self, value: object, holder: BaseException) -> bool:
         """Return whether this adapter converts a value that an exception holds."""
@@ -47,7 +47,7 @@ def is_instance(value: object, path: str) -> bool:
 
 
 def dropped(path: str) -> Adapter:
-    """Return an adapter that puts None in place of a resource of its process, such as a connection."""
+    """Return an adapter that replaces a process-local resource, such as a connection, with None."""
     return Adapter(path, lambda _value, _bodies: {}, lambda _cls, _fields: None, takes_subclasses=True)
 
 

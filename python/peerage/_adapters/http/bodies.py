@@ -1,8 +1,8 @@
 """Gets the bodies of an exception's responses for other callers, within a limit of size and of time.
 
 urllib, and requests with `stream=True`, raise while the body is still in the socket, from which only one caller could
-read it. So a twin of the `http.client.HTTPResponse` reads ahead, and the bytes that it has taken are put back in front
-of the socket. The response itself keeps its state, and its caller reads the whole body as usual.
+read it. So a clone of the `http.client.HTTPResponse` reads ahead, and the bytes that it has consumed are put back in
+front of the socket. The response itself keeps its state, and its caller reads the whole body as usual.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 from ..._base.interruptions import expected, ignoring
 from ..._base.seams import MustWait, Packer
 
-BODY_BYTES_MAX = 256 << 10  # for all responses of one exception together
-WIRE_BYTES_MAX = 4 * BODY_BYTES_MAX  # with the framing of chunks
+BODY_BYTES_MAX = 256 << 10  # the limit for all responses of one exception together
+WIRE_BYTES_MAX = 4 * BODY_BYTES_MAX  # this limit includes the framing of chunks
 WAIT_S = 0.25
 
 
@@ -28,7 +28,7 @@ UNAVAILABLE = Body(b"", is_whole=False)
 
 
 class Bodies(Packer):
-    """Keeps the limits for the bodies of one exception."""
+    """Enforces the limits of size and time for the bodies of one exception."""
 
     def __init__(self, *, may_wait: bool) -> None:
         self._may_wait = may_wait
@@ -36,7 +36,7 @@ class Bodies(Packer):
         self._room = BODY_BYTES_MAX
 
     def take(self, content: bytes, is_whole: bool = True) -> bytes:
-        """Return as much of a body as may travel."""
+        """Return as much of a body as fits into the remaining size limit."""
         taken = content[: self._room]
         self._room -= len(taken)
         if not is_whole or len(taken) < len(content):
@@ -48,7 +48,7 @@ class Bodies(Packer):
         self.has_stream = True
 
     def take_stream(self, stream: Any) -> bytes:
-        """Return as much of an `HTTPResponse` or a `BytesIO` as may travel, and leave it unread."""
+        """Return as much of an `HTTPResponse` or a `BytesIO` as fits into the limit, and leave the stream unread."""
         return self.take(*self._peek(stream))
 
     def _peek(self, stream: Any) -> Body:
@@ -76,7 +76,7 @@ def is_open(stream: Any) -> bool:
 
 
 def has_unread_body(stream: Any) -> bool:
-    """Return whether one reader of an `HTTPResponse` or a `BytesIO` could take something from another."""
+    """Return whether an `HTTPResponse` or a `BytesIO` has unread bytes, which only one reader could consume."""
     return is_open(stream) and getattr(stream, "length", None) != 0
 
 
@@ -87,7 +87,7 @@ def _read_ahead(response: Any, deadline: float) -> Body:
     content = bytearray()
     is_whole = False
     try:
-        with ignoring(Exception):  # the response's own reader meets the same fault
+        with ignoring(Exception):  # the response's own reader will get the same error
             while len(content) <= BODY_BYTES_MAX and (part := twin.read1(BODY_BYTES_MAX)):
                 content += part
             is_whole = len(content) <= BODY_BYTES_MAX and not twin.length
@@ -98,7 +98,7 @@ def _read_ahead(response: Any, deadline: float) -> Body:
 
 
 class _Recorder(io.RawIOBase):
-    """Reads from a socket's file until a deadline, and records what came. Closing it leaves that file open."""
+    """Reads from a socket's file until a deadline, and records the bytes. Closing this leaves the file open."""
 
     def __init__(self, file: Any, deadline: float) -> None:
         self.file = file

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from .headers import Headers, value_of
 
-# The header with a limit's remaining count, and those that may have its reset. The first that is present counts.
+# Each entry names the header with a limit's remaining count, then those for its reset, of which the first found wins.
 _COUNTS_AND_RESETS = (
     ("x-ratelimit-remaining", "x-ratelimit-reset-after", "x-ratelimit-reset"),  # GitHub, Reddit, Discord
     ("x-rate-limit-remaining", "x-rate-limit-reset"),  # X, Okta
@@ -27,11 +27,11 @@ _NONE_LEFT = re.compile(r"-[0-9]+(\.[0-9]*)?|0+(\.0*)?")
 
 
 class Window(NamedTuple):
-    """One rate limit that a response reports on. A field that the response lacks is an empty text."""
+    """One rate limit that a response reports on. A field that the response lacks is an empty string."""
 
     remaining: str
     reset: str
-    header: str = "RateLimit"  # the one that has the reset
+    header: str = "RateLimit"  # the header that holds the reset
 
     @property
     def is_spent(self) -> bool:
@@ -39,7 +39,7 @@ class Window(NamedTuple):
 
 
 def is_limit(status: int, headers: Headers) -> bool:
-    """Return whether a response is a 429, or a 403 that stands for one, as GitHub's does. Names are in lower case."""
+    """Return whether a response is a 429, or a 403 that means one, as at GitHub. Header names must be lower case."""
     if status != 403:
         return status == 429
     return any(name == b"retry-after" for name, _ in headers) or any(each.is_spent for each in windows_of(headers))

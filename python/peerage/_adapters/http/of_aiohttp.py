@@ -55,7 +55,7 @@ def _response(cls: Any, fields: Fields) -> Any:
 
 def _address_fields(key: Any, _bodies: Bodies) -> Fields:
     ssl = key.ssl
-    if not isinstance(ssl, bool | None):  # a context or fingerprint stays in its process
+    if not isinstance(ssl, bool | None):  # an SSL context or fingerprint can't leave its process
         ssl = True
     return attributes(key, "host", "port", "is_ssl", "proxy") | {"ssl": ssl}
 
@@ -68,7 +68,7 @@ ADAPTERS = [
     Adapter("aiohttp.RequestInfo", _request_fields, _request),
     Adapter("aiohttp.ClientResponse", _response_fields, _response),
     Adapter("aiohttp.client_reqrep.ConnectionKey", _address_fields, _address),
-    # If the connection ends within the headers, the error has them in place of its usual message.
+    # If the connection ends within the headers, the error holds the partial headers in place of its usual message.
     Adapter("aiohttp.http_parser.RawResponseMessage", lambda *_: {}, lambda *_: "Server disconnected"),
     Adapter("yarl.URL", lambda url, _: {"text": str(url)}, lambda cls, fields: cls(fields["text"], encoded=True)),
     Adapter(

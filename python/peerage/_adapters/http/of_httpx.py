@@ -37,14 +37,14 @@ def _request(cls: Any, fields: Fields) -> Any:
 
 
 def _response_fields(response: Any, bodies: Bodies) -> Fields:
-    body = None  # a stream that was closed unread has none, for any caller
+    body = None  # a stream that was closed unread has no body for any caller
     if hasattr(response, "_content"):
         body = bodies.take(response.content)
     elif not response.is_closed:
         body = bodies.take(*UNAVAILABLE)
     headers = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in response.headers.raw]
     encoding = vars(response).get("_encoding") or response.charset_encoding or response.default_encoding
-    if callable(encoding):  # it detects the encoding from the body
+    if callable(encoding):  # the callable detects the encoding from the body
         encoding = encoding(body or b"")
     return attributes(response, "status_code", "next_request") | {
         "history": history_of(response),

@@ -1,4 +1,4 @@
-"""Converts the requests and responses of requests. The exceptions of urllib3 inside its own lose their connections."""
+"""Converts the requests and responses of the library requests. Nested exceptions of urllib3 lose their connections."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .bodies import UNAVAILABLE, Bodies, has_unread_body
 
 OF_RESPONSE = "status_code", "reason", "url", "encoding", "elapsed", "history", "request"
 OF_UNPREPARED_BODY = "data", "files"
-# Each attribute of an unprepared request, with the part that it becomes.
+# Maps each attribute of an unprepared request to the part (see `unsendable.py`) that it becomes.
 OF_UNPREPARED = {"params": unsendable.QUERY, "auth": "authorization", "cookies": "cookie"}
 
 
@@ -43,7 +43,7 @@ def _response_fields(response: Any, bodies: Bodies) -> Fields:
     raw = response.raw
     if is_read or raw is None:
         body = bodies.take(response._content or b"")
-    elif raw.tell() or getattr(raw, "chunk_left", None) is not None:  # the function has read a part
+    elif raw.tell() or getattr(raw, "chunk_left", None) is not None:  # the cached function has read a part
         body = bodies.take(*UNAVAILABLE)
     else:
         stream = getattr(raw, "_fp", raw)
@@ -64,7 +64,7 @@ def _response(cls: Any, fields: Fields) -> Any:
     for name in OF_RESPONSE:
         setattr(response, name, fields[name])
     response.headers.update(fields["headers"])
-    unread = fields["body"]  # which may be compressed
+    unread = fields["body"]  # this body may still be compressed
     if fields["is_read"]:
         response._content = fields["body"]
         response._content_consumed = True

@@ -69,7 +69,7 @@ def _error(base: Any, fields: Fields) -> Any:
 
 
 def _response(fields: Fields) -> Any:
-    """Return the file of an error. It is a real response, because the error passes on calls such as `getheader`."""
+    """Return the `fp` of an HTTPError. It is a real response, because the error forwards calls such as `getheader`."""
     file = io.BytesIO(fields["body"])
     response = imported("http.client.HTTPResponse")(SimpleNamespace(makefile=lambda _mode: file))
     response.headers = imported("http.client.HTTPMessage")()

@@ -1,7 +1,8 @@
-"""Tells the core what the exceptions of libraries mean, and lets the requests and responses in them cross workers.
+"""Tells the core what the exceptions of libraries mean, and serializes their requests and responses for other workers.
 
 Each client has one module `of_*.py`, behind the interface in `adapters.py`, so the exceptions of an SDK that builds on
-such a client need no code here. That module is imported with its client, since a run may fail for lack of descriptors.
+such a client need no code here. That module is imported along with its client, because a cached function may fail for
+lack of file descriptors, and an import would then fail too.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
     from .adapters import Adapter
 
 CLIENTS = "aiohttp", "httpcore", "httpcore2", "httpx", "httpx2", "requests", "urllib", "urllib3"
-# The module with the adapters, by a module that is imported once their classes exist.
+# Maps a library's module to our module with its adapters. The adapted classes exist once the former is imported.
 ADAPTED = {
     "yarl": "of_aiohttp",
     "httpx": "of_httpx",

@@ -1,8 +1,8 @@
-"""Makes the copy of a request raise when it is sent, for as long as it lacks a part of the original.
+"""Makes the copy of a request raise when it is sent, for as long as it lacks a part of the original request.
 
 A copy has only the method and the redacted URL. If the original had more, the copy gets the names of those *parts*, and
-a subclass in which one attribute raises until a handler has added them again. The adapter names an attribute that its
-client reads before it sends anything, and that handlers don't need.
+a subclass in which one attribute raises until an exception handler has added them again. The adapter names an attribute
+that its client reads before it sends anything, and that handlers don't need.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ REFUSAL = (
     "Call the cached function again, or retry inside it"
 )
 DEFAULT_AGENTS = "python-httpx/", "python-httpx2/", "python-requests/", "Python-urllib/"
-# The names of two parts. Each other part is a header, and has that header's name.
+# These are the names of the body and the query. Every other part is a header, and has that header's name.
 BODY = ":body"
 QUERY = ":query"
 LOST = "_peerage_lost"  # the attribute of a copy that lists the original's parts
@@ -30,7 +30,7 @@ PartsOf = Callable[[Any], set[str]]
 
 
 class Unsendable:
-    """The first base class of such a copy. Its second base is the client's own class."""
+    """The first base class of an unsendable copy of a request. The second base is the client's own class."""
 
     _guard: tuple[str, PartsOf]
 
@@ -41,7 +41,7 @@ class Unsendable:
 
 
 def client_class(value: object) -> type:
-    """Return the class of a value, which for an unsendable copy is that of its original."""
+    """Return the class of a value. For an unsendable copy, return the class of the original request."""
     cls = type(value)
     return cls.__bases__[1] if issubclass(cls, Unsendable) else cls
 
@@ -53,7 +53,7 @@ def parts(url: object, headers: Iterable[tuple[Any, Any]], *, has_body: bool) ->
     without_values = without_query_values(str(url))
     if without_values != str(url):
         found.add(QUERY)
-    if redact(without_values) != without_values:  # the URL has a login, which the client sends as a header
+    if redact(without_values) != without_values:  # the URL has credentials, which the client sends as a header
         found.add("authorization")
     if has_body:
         found.add(BODY)

@@ -1,6 +1,6 @@
 """Infers what a call or page depends on where the application has not declared it. Released programs rely on that.
 
-It is best effort and frozen: add no rule. Where one is wrong, or would run the application's code, the call runs
-uncached instead. Only a call or page that needs this folder imports it. held.py fills the seam `safety_net` of
-`_keys`, and page_context.py is the entry for pages.
+The inference is best effort and frozen: add no rule. Where a rule is wrong, or would run the application's code, the
+call runs uncached instead. Only a call or page that needs this folder imports it. held.py implements the seam
+`safety_net` of `_keys`, and page_context.py is the entry point for pages.
 """

@@ -1,8 +1,8 @@
-"""Computes a digest of what a record keeps besides its fields, such as filters that `__post_init__` has prepared.
+"""Computes a digest of what a record (such as a dataclass) holds besides its fields, as after `__post_init__`.
 
-These objects need no `__cache_key__`: all that they hold stands for them. If a part can't be read, there is no digest.
+These objects need no `__cache_key__`: their whole contents identify them. If a part can't be read, there is no digest.
 There are two exceptions. The name of a module's variable stands for its unreadable parts, because all records share
-them. A connection counts by its address, because its state is at the server.
+them. A connection is identified by its address, because its state is at the server.
 """
 
 from __future__ import annotations
@@ -58,12 +58,12 @@ COST = 4  # reading one object takes as long as writing this many values
 HASHED_BYTES = 256  # this many bytes of an array or a text count as one value
 COSTLY_VALUES = 200  # above this many values, a warning advises `__cache_key__`
 SLOW_VALUES = 20_000  # above this many values, a hit takes milliseconds; also the limit of a module's variable
-CHANGING_MAX = 4096  # the most digests in `_changing`; further such classes count by their identity
+CHANGING_MAX = 4096  # the size limit of `_changing`; further such classes are keyed by their identity
 
 _changing: set[bytes] = set()  # the digests of classes whose closures may change
 # These tables are indexed by an object's id, and keep an entry for as long as the object lives.
 _tokens: dict[int, bytes] = {}  # a random token for each connection
-_sizes: dict[int, int] = {}  # the least number of values in each library object that was too large
+_sizes: dict[int, int] = {}  # a lower bound on the number of values in each library object that was too large
 
 
 class _Unreadable(Exception):
@@ -183,8 +183,8 @@ class HeldReader:
             found = self._object(value, place)
         else:
             found = self._shared(name, value, place)
-        # A reference to an enclosing object is relative to its depth. If the object has one, a serial number must tell
-        # it apart where it appears again.
+        # A reference to an enclosing object is encoded by relative depth. If this object contains such a reference, a
+        # serial number must tell the object apart where it appears again.
         if self._reach >= len(self._open):
             elsewhere = found
         else:
@@ -364,8 +364,7 @@ def with_held(value: Any, state: Any) -> Any:
 
 @functools.lru_cache(maxsize=1024)
 def class_digest(cls: Any) -> bytes:
-    """Return the digest of a class that a function has made. It is computed once, so a counter in a closure changes no
-    key.
+    """Return the digest of a class defined in a function. It is cached, so a counter in a closure changes no key.
 
     It is random if the class can't be read, or if an earlier class had the same digest and their closures may change.
     """

@@ -39,9 +39,9 @@ from ..values import LibraryValues
 from .constructors import assigned
 from .memos import getters, names_in
 
-# peerage's own notes on an engine or a session differ between processes.
+# peerage's own attributes on an engine or a session are skipped, because they differ between processes.
 NOTES = (*LibraryValues.bookkeeping, "_peerage_")
-# This module and tools.py describe the objects of these libraries. An application may be an installed package too.
+# This module and tools.py describe the objects of these libraries. Other installed packages may be the application.
 KNOWN_LIBRARIES = {
     "botocore",
     "dateutil",
@@ -245,8 +245,7 @@ def added_attributes(value: Any) -> dict[str, Any]:
 
 @functools.lru_cache(maxsize=1024)
 def _inherited(cls: Any) -> set[str] | None:
-    """Return the names of the attributes that a class gets from its libraries, or None if it is a library's own
-    class."""
+    """Return the names of the attributes that a class inherits from libraries, or None for a library's own class."""
     theirs = [base for base in cls.__mro__ if package_of(base) in KNOWN_LIBRARIES | sys.stdlib_module_names]
     if cls in theirs:
         return None
@@ -286,9 +285,9 @@ def _name(cls: type) -> str:
 
 @functools.lru_cache(maxsize=1024)
 def shows_state(cls: Any) -> bool:
-    """Return whether all state of the class's objects is in their attributes or contents.
+    """Return whether the objects of this class keep all their state in their attributes or contents.
 
-    A class in C may hide more.
+    A class written in C may have hidden state.
     """
     is_plain = cls is not object and package_of(cls) not in SYSTEM_PACKAGES
     return is_plain and all(map(_adds_nothing_hidden, cls.__mro__))

@@ -1,7 +1,7 @@
 """Finds the values that middleware leaves for a view outside the request, in thread-locals and context variables.
 
-Reads of these can't be watched, so a page varies on all that the application's own modules define. Those of libraries
-hold connections, spans and the like.
+Reads of these can't be watched, so a page varies on all such variables that the application's own modules define. The
+variables of libraries hold connections, spans and the like.
 """
 
 from __future__ import annotations
@@ -155,8 +155,7 @@ def _contents(holder: Any) -> dict[str, Any]:
 
 
 def _of_thread() -> dict[str, Any]:
-    """Return the attributes that the application has set on the current Thread, without those of Python and
-    libraries."""
+    """Return the attributes that the application, and not Python or a library, has set on the current Thread."""
     thread = threading.current_thread()
     if vars(thread).keys() <= THREAD_ATTRIBUTES:
         return {}
@@ -195,7 +194,7 @@ def _of_connections() -> tuple[str, dict[str, Any]]:
 def _names_in(local: Any) -> list[str]:
     """Return the names of the attributes in a Local of asgiref.
 
-    It has no call for this, and its releases store them in different ways.
+    asgiref has no API for this, and its releases store the attributes in different ways.
     """
     if hasattr(type(local), "_get_storage"):
         storage = local._get_storage()
