@@ -22,7 +22,7 @@ from .._node.writes import Change
 from .patterns import is_of_django
 
 NAMES_MAX = 100  # an error message lists at most this many known names
-DELETED = {  # what was deleted, in words, by the kind that `clear` returns
+DELETED = {  # describes what was deleted, for each kind that `clear` returns
     "function": "all results",
     "cache": "all results, sessions and other set values",
     "origin": "all responses",
@@ -56,8 +56,8 @@ def add_arguments(command: argparse.ArgumentParser) -> None:
 def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]:
     """Delete all results of the function `name`, everything in the cache `name`, or the responses of that URL.
 
-    Return a kind of DELETED, and the report of the deletion. Raise Unknown, before anything is deleted, if the name
-    is unknown or if it is a cache and `with_set_values` is false.
+    Return a key of DELETED, and the report of the deletion. Raise Unknown, before anything is deleted, if the name is
+    unknown or if it is a cache and `with_set_values` is false.
     """
     if is_origin(name.strip()) and name != OTHER_ORIGINS:
         from ..http._paths import generations
@@ -86,7 +86,7 @@ def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]
 
 
 def _meanings(name: str, found: known.Known) -> Meanings:
-    """Return the key prefixes that the workers' answer gives for `name`."""
+    """Return the key prefixes for `name` that the workers have reported in `found`."""
     caches = {
         Names(name, version or None, copies=copies).prefix for version in found.versions for copies in (True, False)
     }
@@ -96,8 +96,7 @@ def _meanings(name: str, found: known.Known) -> Meanings:
 def _add_stored(node: Node, name: str, meant: Meanings) -> None:
     """Add the prefixes and names that occur in stored keys to `meant`.
 
-    This finds names that no worker can report: all workers are stopped, or only guests import
-    the function.
+    This finds names that no worker can report: all workers are stopped, or only guests import the function.
     """
     request = pages.ListRequest(b"", None, owned_only=False)
     starts = {

@@ -21,7 +21,7 @@ from .web_server import Server, plain
 
 
 def listen(options: argparse.Namespace, env: Mapping[str, str]) -> Server:
-    """Return a server that listens, or raise SettingError or OSError."""
+    """Return a listening server, or raise SettingError or OSError."""
     password = env.get(PASSWORD_VARIABLE, "").strip()
     if options.password_file is not None:
         try:
@@ -67,7 +67,7 @@ def _health(peers: Peers) -> Response:
 
 
 def _metrics(peers: Peers) -> Response:
-    """Without a worker the scrape fails, as that of a mounted endpoint does. The alerts rely on that."""
+    """Return the metrics. With no worker the scrape fails, as it would in the application. The alerts rely on that."""
     if not _ask_workers(peers, everywhere=False):
         return plain(503, "No worker runs on this host.")
     return Response(200, (("Content-Type", metrics.CONTENT_TYPE), *HEADERS), metrics.text(peers).encode())

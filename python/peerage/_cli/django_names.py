@@ -1,4 +1,4 @@
-"""Moves the values that f43e0bc stored in Redis under a Django LOCATION with a password to the name without it.
+"""Renames the Redis values that release f43e0bc stored under a Django LOCATION with a password, to drop the password.
 
 The encryption of a value authenticates its Redis name, so each value is sealed again under the new name. The old name
 is deleted in the same step, because a second migration must not bring back a session that has ended since the first.
@@ -59,7 +59,7 @@ class DjangoNames:
         self._sources = collections.Counter(self._renamed.values())
 
     def _name(self, kind: str) -> bytes:
-        """Return the Redis name, or the start of the names, of one kind of this fleet's data, such as "marks"."""
+        """Return the Redis name or name prefix for one kind of this fleet's data, such as "marks"."""
         return f"{self._prefix}:{kind}:{self._label}".encode()
 
     def _split(self, name: bytes) -> tuple[bytes, bytes]:

@@ -20,7 +20,7 @@ from .output import print_table, say
 
 
 class Explanation(NamedTuple):
-    """The location of a key, the report on a name, or both for a function that needs no arguments."""
+    """Holds the location of a key, or the report on a name, or both for a function that needs no arguments."""
 
     place: Place | None
     report: usage_report.UsageReport | None
@@ -62,7 +62,7 @@ def _cells(worker: Worker, span: Callable[[float], str]) -> list[str]:
 
 
 def ask(peers: Peers, options: argparse.Namespace) -> Explanation:
-    """Ask the workers about the typed words. Raise Unknown if they name neither a key nor a function, view or cache."""
+    """Ask the workers about the command's arguments. Raise Unknown if they name no key, function, view or cache."""
     node = peers._node
     name = options.key
     if is_origin(name) and not options.arguments:

@@ -25,11 +25,11 @@ from . import stored, usage_report
 from .output import print_json, say
 
 T = TypeVar("T")
-CACHELIB = "cachelib"  # the cache of Flask-Caching, whose keys are stored behind a prefix
+CACHELIB = "cachelib"  # the cache of Flask-Caching, whose keys are stored with a prefix
 
 
 class _OfPlainKeys(bytes):
-    """A pattern that matches only cachelib keys without a prefix. In other keys it would wrongly match the prefix."""
+    """A pattern that matches only cachelib keys without a prefix. In a prefixed key it could match the prefix."""
 
 
 def add_arguments(command: argparse.ArgumentParser, *, needs_pattern: bool) -> None:
@@ -109,7 +109,7 @@ def _has_prefixes(peers: Peers, cache: str, found: known.Known | None) -> bool:
 
 
 def _behind_prefixes(pattern: str) -> str:
-    """Extend the pattern to match behind any prefix, unless it already has a prefix as `peerage keys` prints it."""
+    """Extend the pattern to match after any prefix, unless it already has a prefix as `peerage keys` prints it."""
     pattern = pattern.replace(printable(SEPARATOR), SEPARATOR)
     if SEPARATOR in pattern:
         return pattern
@@ -127,14 +127,14 @@ def _prefixed_keys(peers: Peers, options: argparse.Namespace, found: known.Known
 
 
 def is_of_django(cache: str) -> bool:
-    """Return whether the name is that of a cache of Django's backend."""
+    """Return whether this is the name of a cache that belongs to the Django backend."""
     return cache.partition(".")[0] == "django"
 
 
 def _refuse_untranslated(caches: list[Cache], pattern: str, channel: str | None) -> None:
-    """Raise Unknown if the pattern matches only behind Django's default prefix and version.
+    """Raise Unknown if the pattern matches only after Django's default key prefix and version.
 
-    This is for the case that no worker can apply the application's key function to the pattern.
+    This check applies when no worker can run the application's key function on the pattern.
     """
     if key := next(_matches(caches, f"*:*:{pattern}", channel), None):
         raise Unknown(f"no key has that name, but there is {checks.shown(key)}: give keys with their prefix")
@@ -177,7 +177,7 @@ def _has_value(place: explain.Place) -> bool:
 
 
 def list_keys(peers: Peers, options: argparse.Namespace) -> None:
-    """Print the keys that match. Unless a pattern has selected some, also point to the cache's results."""
+    """Print the matching keys. Unless a pattern has selected some, also say where the cache's results are shown."""
     caches, patterns = _resolve(peers, options)
     keys: Iterable[str] = (key for pattern in patterns for key in _matches(caches, pattern, options.channel))
     if len(patterns) > 1:

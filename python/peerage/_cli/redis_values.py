@@ -1,8 +1,8 @@
-"""Rewrites the values that 12028b4 stored in Redis, in place, to the format that f43e0bc and later releases read.
+"""Rewrites the Redis values of release 12028b4, in place, to the format that f43e0bc and later releases read.
 
-Both formats have the same Redis names, and the same 16 bytes in front of a value. 12028b4 differs in three ways:
-it sealed values only with PEER_ENCRYPTION, its seal also covered a version byte in front of the name, and value type 2
-was JSON.
+Both formats have the same Redis names, and the same 16 bytes in front of a value. 12028b4 differs in three ways: it
+sealed (encrypted) values only with PEER_ENCRYPTION, its seal also covered a version byte in front of the name, and
+value type 2 was JSON.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ JSON = 2
 ERROR = 4
 UNSEALED = re.compile(rb"\x01[\0-\4]\0\0.{12}", re.DOTALL)
 
-# What can happen to a value, and the words that follow "N values" in the summary.
+# Maps each outcome of a value's migration to the words that follow "N values" in the summary.
 OUTCOMES = {
     "migrated": "migrated",
     "current": "need no migration",
@@ -34,7 +34,7 @@ OUTCOMES = {
     "ambiguous": "belong to Django LOCATIONs that differ only in their login, and would be mixed",
 }
 
-# This Lua script replaces a value and keeps its expiry. It leaves a value alone that has changed or expired meanwhile.
+# This Lua script replaces a value and keeps its expiry. It skips a value that has changed or expired meanwhile.
 REPLACE = """
 if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
 local left = redis.call('PTTL', KEYS[1])

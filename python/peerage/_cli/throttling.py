@@ -20,11 +20,11 @@ from .._peers.peers import Peers
 from .._throttles import _arguments, _waits
 from .output import print_json, print_table, say
 
-SPREAD_S = 2.0  # in this time, all workers hear of a resume
+SPREAD_S = 2.0  # all workers learn of a resume within this time
 
 
 class Order(NamedTuple):
-    """What the operator has typed. Without a name, it asks for the list."""
+    """The parsed arguments of the command. Without a name, the command lists all throttles."""
 
     name: str | None
     action: str | None
@@ -44,7 +44,7 @@ class Survey(NamedTuple):
         return next((row for row in self.rows if row["name"] == name), throttle_rows.sum_up(name, []))
 
     def paused_credentials(self, name: str) -> list[Row]:
-        """Return the pauses that concern only one set of credentials of the clients with this throttle."""
+        """Return the pauses that apply to only one set of credentials among the clients of this throttle."""
         return [row for row in self.rows if row["parent"] and name in (row["parent"], row["part_of"])]
 
     def blocked_parts(self, name: str) -> list[Row]:
@@ -53,7 +53,7 @@ class Survey(NamedTuple):
         return list(filter(throttle_rows.is_blocked, parts))
 
     def paused_seconds(self, name: str) -> float:
-        """Return the longest of the pauses that a resume of this name ends."""
+        """Return the length of the longest pause that resuming this name would end."""
         below = tuple(prefixes_below(name))
         rows = [row for row in self.rows if row["name"] == name or row["name"].startswith(below)]
         return max((row["paused_seconds"] for row in rows), default=0)
@@ -96,15 +96,15 @@ def read_order(options: argparse.Namespace) -> Order:
 
 
 def _read_pause(text: str) -> timedelta:
-    """Parse a duration strictly. `Throttle.pause` would take a typing error for an unreadable `Retry-After`."""
+    """Parse a duration strictly. `Throttle.pause` would take a typo for an unreadable `Retry-After`."""
     if pause_ms := durations.to_bounded_ms("pause", text):
         return timedelta(milliseconds=pause_ms)
     raise ValueError(f"pause: more than 0, not {checks.shown(text)}; to end a pause, use resume")
 
 
 def carry_out(peers: Peers, order: Order) -> bool:
-    """Do what was typed, and print the outcome. Return False if a worker is silent after a pause or a resume."""
-    _waits.prepare(peers._node)  # for the saved pauses, which a worker reads only before its first block
+    """Execute the command and print the outcome. Return False if a worker does not answer after a pause or resume."""
+    _waits.prepare(peers._node)  # loads the saved pauses, which a worker reads only before its first block
     survey = _ask(peers)
     if order.name is None:
         _show_all(survey, as_json=order.as_json)
@@ -126,10 +126,10 @@ def _ask(peers: Peers) -> Survey:
 
 
 def _find_name(typed: str, survey: Survey, *, is_forced: bool) -> str:
-    """Return the name that was meant. One with control characters may be typed with the escapes that the list shows."""
+    """Resolve a typed name. Control characters may be typed as the escapes that the list shows."""
     names = sorted({name for row in survey.rows for name in (row["name"], row["parent"], row["part_of"]) if name})
     by_spelling = {printable(name): name for name in names} | {name: name for name in names}
-    for spelling in typed, typed.removesuffix(OTHERS_MARK), typed.rstrip("/"):  # the log has that mark
+    for spelling in typed, typed.removesuffix(OTHERS_MARK), typed.rstrip("/"):  # the log prints names with that suffix
         if spelling in by_spelling:
             return by_spelling[spelling]
     if is_forced:

@@ -14,7 +14,7 @@ from .._node.node import Node
 from .._node.usage import shown
 from .output import print_table, say
 
-NO_NAME = "-"  # a worker that understands the request answers it for this name with an empty list
+NO_NAME = "-"  # a probe: each worker that understands the request answers this name with an empty list
 
 
 class UsageReport(NamedTuple):
@@ -73,9 +73,9 @@ def ask(node: Node, name: str) -> UsageReport:
 
 
 def point_to_results(node: Node, cache: str, *, has_listed_keys: bool) -> None:
-    """Say on standard error where the results in a cache can be seen, because `peerage keys` lists only plain keys.
+    """Say on standard error where to see a cache's function results, because `peerage keys` lists only plain keys.
 
-    A busy worker does not say whether a cache has results. Beside one, the note is also printed if no key was listed.
+    A busy worker does not report its results. If one is busy, a note is also printed when no key was listed.
     """
     report = ask(node, cache)
     if any(row["cache"] == report.name and row["name"] for row in report.rows):

@@ -1,7 +1,7 @@
-"""The HTTP server of `peerage dashboard`. It decides who gets an answer.
+"""Implements the HTTP server of `peerage dashboard`, and its access control.
 
-On loopback, any web page could reach it through the operator's browser, by a name that resolves to 127.0.0.1 (DNS
-rebinding). So there the `Host` header must name loopback. Any other address needs a password.
+On loopback, any web page could reach the server through the operator's browser, by a name that resolves to 127.0.0.1
+(DNS rebinding). So the `Host` header must then name a loopback address. Any other address needs a password.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from .._native import Error, SettingError
 from .._node.processes._probes import join_address
 from ..dashboard.answers import HEADERS, Response
 
-CONNECTIONS_MAX = 128  # a further one ends the oldest, so slow clients can't use up the threads or the descriptors
+CONNECTIONS_MAX = 128  # a further connection closes the oldest, so slow clients can't use up threads or descriptors
 
 _ADDRESS = re.compile(r"(?:(?:\[([\da-fA-F:.]+)\]|([\w.-]+)):)?(\d{1,5})", re.ASCII)
 _LOOPBACK_HOST = re.compile(r"(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?", re.ASCII | re.IGNORECASE)
@@ -35,7 +35,7 @@ def plain(status: int, line: str, *more: tuple[str, str]) -> Response:
 
 
 class Server(socketserver.ThreadingTCPServer):
-    """Gives each connection a thread. `respond` gets the method, the path and the query of an admitted request."""
+    """Serves each connection on a thread. `respond` gets the method, path and query of each authorized request."""
 
     allow_reuse_address = True
     daemon_threads = True
@@ -67,7 +67,7 @@ class Server(socketserver.ThreadingTCPServer):
         super().process_request(request, client_address)
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        if not isinstance(sys.exc_info()[1], OSError):  # as when a client has hung up
+        if not isinstance(sys.exc_info()[1], OSError):  # an OSError is routine, as when a client disconnects
             super().handle_error(request, client_address)
 
 
@@ -106,4 +106,4 @@ class _Handler(BaseHTTPRequestHandler):
             return b""
 
     def log_message(self, *_: object) -> None:
-        """Log nothing, because a query may have a key."""
+        """Log nothing, because a query string may contain a cache key."""
