@@ -1,7 +1,7 @@
-"""Finds a counter's most counted keys: in this node's table, at the other members if that table has gaps, and in Redis.
+"""Finds a counter's top keys: in this node's table, at the other members if that table has gaps, and in Redis.
 
-They are searched only when somebody asks, so counting pays nothing for it. Each source knows a part of a key's sum, or
-all of it, so the highest count is the best.
+The search runs only on request, so it adds no cost to counting. Each source knows all or part of a key's total, so the
+highest count is the most accurate.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from .._base import greenlets
 from .._cache.listing.pages import HERE, REDIS, Source
 from .._node.node import Node
 
-KEYS_MAX = 1000  # a node ranks its keys under its lock
-DIRECT_MEMBERS_MAX = 64  # COUNTER_DIRECT_MEMBERS_MAX: in a larger fleet, a node hears only some of the counts
+KEYS_MAX = 1000  # the search is limited because a node holds its lock while it ranks its keys
+DIRECT_MEMBERS_MAX = 64  # COUNTER_DIRECT_MEMBERS_MAX: in a larger fleet, a node receives only some of the counts
 
 # peerage_list_counts in native/include/peerage.h describes these layouts.
 REQUEST = struct.Struct(">QQHQI")
@@ -25,7 +25,7 @@ ENTRY = struct.Struct(">QH")
 
 
 class Ranking:
-    """One search for the `size` most counted keys of the window in which it is made."""
+    """Searches once for the `size` most counted keys in the current time window."""
 
     def __init__(self, node: Node, name: bytes, window_ms: int, size: int) -> None:
         self._node = node
@@ -33,7 +33,7 @@ class Ranking:
         self._window_ms = window_ms
         self._window = _native.wall_ms() // window_ms
         self._size = size
-        self._best: dict[bytes, int] = {}  # the highest first
+        self._best: dict[bytes, int] = {}  # the counts by key, the highest first
 
     def find(self) -> list[tuple[str | bytes, int]]:
         """Return the keys with their counts, the highest first. It blocks, and the node must have started."""
@@ -47,7 +47,7 @@ class Ranking:
     def _may_lack_keys(self) -> bool:
         """Return whether others may know keys that this node doesn't.
 
-        A node that joins hears the most recently counted keys last. If its table fills up, it lacks the popular ones.
+        A joining node receives the most recently counted keys last. If its table fills up, it lacks the popular keys.
         """
         native = self._node.native
         return native.stats()["counter_refused"] > 0 or len(native.members()) > DIRECT_MEMBERS_MAX
@@ -59,7 +59,7 @@ class Ranking:
                 self._merge(page)
 
     def _search(self, source: Source) -> None:
-        """Merge the pages of a source, until its last one or until it does not answer."""
+        """Merge the pages of a source, until the last page or until the source stops answering."""
         cursor = 0
         while page := greenlets.run_blocking(self._node.native.list_counts, source.address, self._request(cursor)):
             self._merge(page)

@@ -1,5 +1,5 @@
-"""Calls the function of a schedule, on the schedule's thread. If it returns an awaitable, that runs on the
-application's event loop, where its connections are, or on a loop of its own if there is none."""
+"""Calls the function of a schedule, on the schedule's thread. If the function returns an awaitable, that runs on the
+application's event loop, where the application's connections are, or on a new loop if there is none."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from ..._node.processes._shutdown import shutdown
 from .lease import Held
 
 CHECK_S = 0.05  # the time between two checks of an async run's lease
-STOPPED_S = 2.5  # a loop counts as stopped after this time; a server pauses it briefly between its phases
+STOPPED_S = 2.5  # a loop counts as stopped only after this time, because a server pauses it briefly between phases
 GENERATOR = "a schedule can't run a generator: its body would never begin. Remove the `yield`"
 
 
@@ -66,7 +66,7 @@ def _call(function: Callable[[], Any], held: Held, node: Node) -> None:
 class _LastingTask(asyncio.Task[None]):
     """A task that ignores a cancellation while its loop is stopped.
 
-    At its end, `asyncio.run` stops the loop, cancels all tasks, and waits for them. So it waits for this task's run.
+    When `asyncio.run` ends, it stops the loop, cancels all tasks, and waits for them. So it lets this task finish.
     """
 
     is_awaited = False
@@ -125,7 +125,7 @@ async def _await_while_held(pending: Awaitable[Any], held: Held) -> None:
         elif task is not None:
             task.cancel()
 
-    held.check()  # the loop may have been busy
+    held.check()  # the lease may have been lost while the loop was busy
     timer = loop.call_later(CHECK_S, watch)
     try:
         async with async_job_connections():

@@ -1,6 +1,6 @@
-"""Tells a request that Redis has not run from one that it may have run. Only the first may be repeated.
+"""Distinguishes a request that Redis has not run from one that it may have run. Only the former may be retried.
 
-Whatever fails before a pool has lent a connection has sent nothing. Afterwards, only an answer of Redis can say so.
+If an error occurs before the pool has lent a connection, nothing was sent. Later, only a reply of Redis can prove that.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from redis import exceptions
 
 from ..redis_url import Address
 
-IDLE_S = 1.0  # a connection is tested after this idle time; no failover is quicker
-# The errors that Redis answers in place of running a command. A cluster's client raises the last one before it sends.
+IDLE_S = 1.0  # a connection is tested after this idle time, because no failover takes less
+# Redis replies with these errors instead of running a command. A cluster client raises the last one before it sends.
 REFUSALS = (
     exceptions.ReadOnlyError,
     exceptions.BusyLoadingError,
@@ -52,7 +52,7 @@ class RedisPool(redis.ConnectionPool):
     def _ping(self, connection: Any) -> None:
         try:
             connection.send_command("PING")
-            with contextlib.suppress(redis.ResponseError):  # an ACL may forbid it
+            with contextlib.suppress(redis.ResponseError):  # an ACL may forbid PING
                 connection.read_response()
         except BaseException:
             connection.disconnect()

@@ -26,7 +26,7 @@ class RedisServer:
     """Sends requests from any thread to the Redis at a URL, and follows failovers.
 
     Raises RefusedError if redis-py is missing, or can't read the URL. `pings` is for callers that can't repeat a
-    request which got no answer (_redis_pool.py). `keeps` says, for errors, what the caller stores there.
+    request which got no answer (_redis_pool.py). `keeps` describes what the caller stores there, for error messages.
     """
 
     def __init__(self, url: str, timeout: float, decodes: bool, pings: bool = False, keeps: str = LEASES) -> None:
@@ -34,7 +34,7 @@ class RedisServer:
         self.url = ArbiterUrl(url)
         self.allows_info = True
         self.has_run_id = True
-        self.max_connections = 0  # the URL's limit. The caller keeps to it, because redis-py's pool would raise
+        self.max_connections = 0  # the URL's limit; the caller enforces it, because redis-py's pool would raise
         self._redis = _driver()
         from . import _redis_pool
 
@@ -54,7 +54,7 @@ class RedisServer:
         read = RedisUrl(self.url, self._redis)
         options: dict[str, Any] = {"socket_timeout": timeout, "socket_connect_timeout": timeout} | read.options
         self.max_connections = options.get("max_connections", 0)
-        # The URL may be the application's own. By itself, redis-py would repeat requests that got no answer.
+        # The URL may come from the application. By default, redis-py would retry requests that got no answer.
         options |= {
             "decode_responses": decodes,
             "encoding": "utf-8",
@@ -72,7 +72,7 @@ class RedisServer:
         """
         try:
             return self._call_once(request)
-        except self._redis.TimeoutError as error:  # a second wait is of use only for another server
+        except self._redis.TimeoutError as error:  # waiting again helps only if another server can take over
             if not (self.has_not_run(error) and (self._sentinels or self._cluster_nodes)):
                 raise
         except Exception as error:
@@ -89,7 +89,7 @@ class RedisServer:
         except Exception as error:
             self.close()
             silent = self._pools.unreached(error)
-            self._cluster_nodes = sorted(self._cluster_nodes, key=lambda node: node == silent)  # ask it last
+            self._cluster_nodes = sorted(self._cluster_nodes, key=lambda node: node == silent)  # try that node last
             if isinstance(error, self._redis.exceptions.MovedError) or str(error).startswith("MOVED "):
                 raise ConnectionError(
                     f"it is a Redis Cluster, whose shards can't be found: {self._cluster_error}"
@@ -112,7 +112,7 @@ class RedisServer:
 
     def _connect(self, address: Address | None) -> Any:
         if self._cluster_nodes:
-            with contextlib.suppress(self._redis.exceptions.RedisClusterException):  # else the URL tells why
+            with contextlib.suppress(self._redis.exceptions.RedisClusterException):  # the URL will reveal the cause
                 return self._connect_cluster()
         client = _make_client(self._options, address, self._pings)
         if self._check(client) and not address and "host" in self._options:
@@ -130,7 +130,7 @@ class RedisServer:
         cluster = _make_cluster_client(self._options, self._cluster_nodes, self._pings)
         self._cluster_nodes = [(node.host, node.port) for node in cluster.get_nodes()]
         for node in cluster.get_primaries():
-            with contextlib.suppress(self._redis.ConnectionError, self._redis.TimeoutError):  # the others may do
+            with contextlib.suppress(self._redis.ConnectionError, self._redis.TimeoutError):  # other nodes may be up
                 self._check(cluster.get_redis_connection(node))
         return cluster
 
@@ -236,7 +236,7 @@ def _disconnect(client: Any) -> None:
 def _make_cluster_client(options: dict[str, Any], known: list[Address], pings: bool) -> Any:
     """Make a client of a Redis Cluster that uses our connection pools.
 
-    redis-py's client drops the options that it does not know, also those of TLS, so the pools get them directly. It
+    redis-py's client drops the options that it does not know, including TLS options, so the pools get them directly. It
     uses our pools only if it has a `url`.
     """
     from ._redis_pool import RedisPool
@@ -245,9 +245,9 @@ def _make_cluster_client(options: dict[str, Any], known: list[Address], pings: b
     options = dict(options)
     host = options.pop("host")
     port = options.pop("port")
-    del options["db"]  # a cluster has one
+    del options["db"]  # a cluster has only one database
     own = {"connection_pool_class": functools.partial(RedisPool, pings, **options), "require_full_coverage": False}
-    if redis.VERSION < (6,):  # later ones go by `retry`
+    if redis.VERSION < (6,):  # later versions use the option `retry`
         own["cluster_error_retry_attempts"] = 0
     return redis.RedisCluster(
         url=f"redis://[{host}]:{port}" if ":" in host else f"redis://{host}:{port}",

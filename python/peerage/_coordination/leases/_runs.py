@@ -1,10 +1,10 @@
-"""Tracks the runs of a schedule, in this process and at the arbiter. The arbiter has three texts for each schedule:
+"""Tracks the runs of a schedule, in this process and at the arbiter (lock backend), which has three records for it:
 
-    every NAME              the note of its lease: the last slot that was begun. All releases read it
+    every NAME              the note of its lease: the last slot that was started. All releases read it
     every:last:1 NAME       the last run and its result, in JSON
-    every:since:1 NAME      its timetable, and when a worker first had that, in JSON. Nothing was due before
+    every:since:1 NAME      its timetable and when a worker first used it, in JSON. No run was due before then
 
-A slot is a due time in whole seconds. One that lies in the future is from a clock that is fast, or was.
+A slot is a due time in whole seconds. A slot in the future comes from a clock that is, or was, fast.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from ..._monitoring.schedule_status import ScheduleRun
 from .keeper import Keeper
 
 SKEW_S = 30.0  # the clocks of a fleet differ by less than this
-READ_S = 0.5  # the longest time that a run waits for the result of the run before
+READ_S = 0.5  # the longest time that a run waits for the result of the previous run
 
 
 class Runs:
@@ -49,8 +49,8 @@ class Runs:
     def has_begun(self, slot: int, note: str | None, patience: float) -> bool:
         """Return whether some worker has begun this slot or a later one.
 
-        A slot in the future counts only for `patience` seconds. If no other follows it, the worker with the fast clock
-        no longer runs the schedule.
+        A slot in the future counts only for `patience` seconds. If no later slot follows, the worker with the fast
+        clock no longer runs the schedule.
         """
         begun = self.hear(note)
         return begun >= slot and not (self.is_ahead(begun) and time.monotonic() - self._heard_at >= patience)
@@ -67,7 +67,7 @@ class Runs:
         return max(known, key=lambda run: (not self.is_ahead(run.slot), run.order()), default=None)
 
     def settled(self) -> int:
-        """Return the last slot that was begun, or given up as missed."""
+        """Return the last slot that was started, or that was recorded as missed."""
         last = self.last()
         return max(self.begun, last.slot if last else 0)
 

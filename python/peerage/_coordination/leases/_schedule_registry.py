@@ -36,7 +36,7 @@ from .leases import FOR_SCHEDULE, Leases
 log = logging.getLogger("peerage")
 
 POLL_S = 0.05
-BRIEF_S = 0.5  # the time left for leases to end, when a run has used up the server's shutdown timeout
+BRIEF_S = 0.5  # the time left for releasing leases, when a run has used up the server's shutdown timeout
 UNSTARTED = "no known server is serving in this process yet. Outside of one, call peerage.get_peers().start()"
 
 F = TypeVar("F", bound=Callable[[], Any])
@@ -47,10 +47,10 @@ class Schedules:
         self._node = leases.node
         self._leases = leases
         self._plans: dict[str, Plan] = {}
-        self._fresh: set[str] = set()  # names made since the node last closed; others may be replaced
-        self._makers: dict[str, FrameType | None] = {}  # the call of the application that has made each
-        self._started: dict[tuple[int, str], Schedule] = {}  # by process: a forked child inherits them
-        self._first_due: dict[str, float] = {}  # each first due time, until a warning says that it was missed
+        self._fresh: set[str] = set()  # the names registered since the node last closed; others may be replaced
+        self._makers: dict[str, FrameType | None] = {}  # the application's frame that registered each schedule
+        self._started: dict[tuple[int, str], Schedule] = {}  # keyed by pid too, as a forked child inherits them
+        self._first_due: dict[str, float] = {}  # each first due time, kept until a warning says that it was missed
 
     def decorator(self, timetable: Timetable, name: str | None, grace: Seconds, best_effort: bool) -> Callable[[F], F]:
         grace_s = durations.duration("grace", grace)
@@ -97,13 +97,13 @@ class Schedules:
             return
         try:
             schedule = Schedule(self._node, self._leases, self._plans[name])
-        except Error as error:  # the node has got other settings since. Its caches must work all the same
+        except Error as error:  # the node's settings have changed meanwhile. Its caches must still work
             log.error("%s() could not be scheduled: %s", name, error)
             return
         if self._started.setdefault((os.getpid(), name), schedule) is schedule:
             start_apart(schedule.thread)
             atexit.unregister(self.close)
-            atexit.register(self.close, DRAIN_S)  # the newest comes first: before the leases and the node end
+            atexit.register(self.close, DRAIN_S)  # runs first, before the leases and the node are closed
 
     def _warn_of_due_runs(self) -> None:
         for name, due in self._first_due.copy().items():
@@ -118,7 +118,7 @@ class Schedules:
         return [schedule.describe() for schedule in self._mine()]
 
     def close(self, drain: float) -> float:
-        """Stop all schedules, wait for their running jobs, and return the time that is left for leases to end.
+        """Stop all schedules, wait for their running jobs, and return the time that is left for releasing leases.
 
         A guest has no shutdown deadline, so it waits until its jobs end. In a worker of a server, the server's timeout
         replaces the default `drain`.
@@ -201,6 +201,6 @@ def _close_with_main_thread() -> None:
                 schedules.close(DRAIN_S)
 
     with install("python.exit"), contextlib.suppress(RuntimeError):  # the main thread has ended already
-        from concurrent.futures import thread as pools  # its own hook must be the older one
+        from concurrent.futures import thread as pools  # its exit hook must be registered before ours
 
         threading._register_atexit(close)  # type: ignore[attr-defined]

@@ -1,9 +1,9 @@
-"""Ends streams of server-sent events when their owned name leaves this worker, or the web server begins to shut down.
+"""Ends streams of server-sent events when their owned name (cluster singleton) moves, or the web server shuts down.
 
 Such streams never end by themselves, and browsers reconnect. Otherwise the server would wait for them, and no name
 would be saved meanwhile.
 
-Only answers to a GET count. Other streams, such as downloads and the tokens that a POST gets, can't be resumed.
+Only responses to a GET are ended. Other streams, such as downloads and tokens streamed to a POST, can't be resumed.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from .work import LEAVE_S
 
 
 class Cause(Protocol):
-    """A name's work or the server, whose end must end an event stream. It calls the functions in `at_end` then."""
+    """The work of an owned name, or the server. When it ends, it calls the functions in `at_end` to end its streams."""
 
     is_ending: bool
     at_end: set[Callable[[], Any]]
 
 
 class EventStream:
-    """Passes on the answer to a GET, and ends it early if it is an event stream and one of the `causes` ends.
+    """Forwards the response to a GET, and ends it early if it is an event stream and one of the `causes` ends.
 
     `stop` tells the application that its stream has ended.
     """
@@ -45,7 +45,7 @@ class EventStream:
             await asyncio.sleep(LEAVE_S)  # the application is cancelled meanwhile, unless this is a detached task
             raise ConnectionResetError("this event stream has ended, because its name moves")
         if event["type"] == "http.response.start":
-            headers = list(event.get("headers", ()))  # they may be an iterator
+            headers = list(event.get("headers", ()))  # the headers may be an iterator
             await self._send({**event, "headers": headers})
             if _is_endless(headers):
                 self._watch()
@@ -76,7 +76,7 @@ class EventStream:
             self._stop()
 
     async def _end(self) -> None:
-        with contextlib.suppress(OSError):  # the client has gone
+        with contextlib.suppress(OSError):  # the client has disconnected
             await self._send({"type": "http.response.body", "body": b""})
 
 
