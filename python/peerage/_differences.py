@@ -25,10 +25,10 @@ class Pair(NamedTuple):
     place: str
     first: Any
     second: Any
-    is_vouched_for: bool = False  # two objects around them are equal, so only a difference of rows counts
+    is_vouched_for: bool = False  # the enclosing objects are equal, so only a difference between rows counts
 
 
-Parts = list[tuple[str, Any, Any]]  # each has the step that leads to it, such as ".price"
+Parts = list[tuple[str, Any, Any]]  # each part starts with its access path, such as ".price"
 
 
 def find_difference(first: object, second: object) -> Pair | None:
@@ -62,7 +62,7 @@ def find_difference(first: object, second: object) -> Pair | None:
 def _are_equal(a: object, b: object) -> bool:
     try:
         return bool(a == b) or (isinstance(a, DATA) and repr(a) == repr(b))  # NaN equals nothing
-    except expected(Exception):  # an array has no truth value, and a cycle has no end
+    except expected(Exception):  # an array has no truth value, and a cycle recurses endlessly
         return False
 
 
@@ -88,10 +88,10 @@ def _content_of_row(value: Any) -> dict[str, Any] | None:
 
 
 def _as_loaded(field: Any, value: object) -> object:
-    """Return a column's value in the type of its field. A row that Django has just created has it as it was given."""
-    if isinstance(value, memoryview):  # that of psycopg2 does not equal its own copy
+    """Convert a column's value to its field's type. A newly created row still holds the value as it was passed."""
+    if isinstance(value, memoryview):  # psycopg2's memoryview does not equal its own copy
         return bytes(value)
-    if _is_a(field, "django.db.models", "FileField"):  # no file is saved as ""
+    if _is_a(field, "django.db.models", "FileField"):  # a missing file is saved as ""
         return str(value or "")
     with ignoring(Exception):
         if isinstance(value, DATA):
@@ -129,7 +129,7 @@ def _pair_members(a: Collection[Any], b: Collection[Any]) -> list[tuple[Any, Any
         return list(zip(a, b, strict=True))
     free = {member: member for member in b}
     pairs = [(member, free.pop(member)) for member in a if member in b]
-    # The others may be hashed by their address. They pair up in the order of their plain attributes.
+    # The remaining members may be hashed by identity, so they are paired in the order of their plain attributes.
     rest = sorted((member for member in a if member not in b), key=_plain_content)
     if any(isinstance(member, DATA) for member in rest):
         return None
@@ -152,7 +152,7 @@ def _attributes(a: object, b: object) -> Parts | None:
 
 
 def _state_of(value: Any) -> dict[str, Any] | None:
-    """Return the attributes that pickle sees, and all its other state under "". Return None if it sees none."""
+    """Return the attributes that pickle sees, with all other state under "". Return None if pickling fails."""
     if getattr(getattr(type(value), "__dataclass_params__", None), "eq", False):
         return {field.name: getattr(value, field.name, None) for field in dataclasses.fields(value) if field.compare}
     try:

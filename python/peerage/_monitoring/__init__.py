@@ -1,6 +1,6 @@
 """Describes the fleet, for the commands, the health check and the dashboard.
 
-`plugin.py` fills the node's seam with `figures.py`, which records one worker, and with `diagnosis/`.
+`plugin.py` implements the node's monitor with `figures.py`, which records one worker's statistics, and `diagnosis/`.
 
 `fleet.py` asks all workers for their figures, and `saved_reports.py` reads what earlier ones have saved. The rest does
 no I/O: `snapshot.py` adds the figures up, and `judgement.py` says what is wrong. `events.py` merges the workers'

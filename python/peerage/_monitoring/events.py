@@ -14,18 +14,18 @@ from typing import TypedDict
 from .figures import EVENTS
 from .usage_text import span
 
-SAME_S = 30  # workers notice an event at different moments, and their clocks may differ by so much
-MEETING_S = 3  # in this time, a new worker meets those that were there before it
-OF_ITSELF = ("This process", "This node", "Peers had declared this node", "Another node")  # of the worker that logs it
+SAME_S = 30  # workers notice an event at different moments, and their clocks may differ, by up to this time
+MEETING_S = 3  # within this time, a new worker discovers the existing workers
+OF_ITSELF = ("This process", "This node", "Peers had declared this node", "Another node")  # about the logging worker
 
 # The engine's lines about a member, after its address (native/shell/loop/membership.c).
 JOINED = "joined"
 DOWN = "is down"
 BACK = "is back"
 LEFT = "left"
-REPLACED = "was started anew"  # a new worker has the address, before anybody has missed the old one
+REPLACED = "was started anew"  # a new worker took over the address before the old one was detected as down
 
-# A new worker logs this line too, when it finds an open breaker. So the event must not say that it has opened then.
+# A new worker logs this line too, when it finds an open breaker. So the event must not say that it opened just then.
 _BREAKER_OPENED = re.compile(r"' has opened its (?=circuit breaker, [^']*$)")
 _SECONDS_OF_PAUSE = re.compile(r"(?<= is paused for )([\d.]+) s$")
 
@@ -44,7 +44,7 @@ def merge(lines: Mapping[str, Iterable[Line]], starts: Mapping[str, float]) -> l
         (*line, teller) for teller, logged in lines.items() for raw in logged for line in _news(raw, teller, starts)
     )
     events: list[Event] = []
-    latest: dict[str, tuple[float, set[str]]] = {}  # by text: when it last happened, and who has told of that
+    latest: dict[str, tuple[float, set[str]]] = {}  # by text: when it last happened, and which workers logged it
     for at, level, text, teller in told:
         began, tellers = latest.get(text, (at, None))
         if tellers is None or teller in tellers or at - began > SAME_S:
@@ -56,7 +56,7 @@ def merge(lines: Mapping[str, Iterable[Line]], starts: Mapping[str, float]) -> l
 
 
 def _news(line: Line, teller: str, starts: Mapping[str, float]) -> list[Line]:
-    """Return what one line says about the fleet, in the words that all workers have for it."""
+    """Return the events in one log line, worded so that they are equal for all workers."""
     at, level, text = line
     address, _, what = text.partition(" ")
     if what == REPLACED:
@@ -71,7 +71,7 @@ def _news(line: Line, teller: str, starts: Mapping[str, float]) -> list[Line]:
 
 
 def _has_seen_start(teller: str, address: str, at: float, starts: Mapping[str, float]) -> bool:
-    """Return whether a worker has joined after the teller. A new worker also logs "joined" for all that it meets."""
+    """Return whether a worker started after `teller`. A new worker also logs "joined" for each existing member."""
     teller_start = starts.get(teller, at)
     if address in starts and starts[address] <= at:
         return starts[address] > teller_start
@@ -79,5 +79,5 @@ def _has_seen_start(teller: str, address: str, at: float, starts: Mapping[str, f
 
 
 def newest(events: Sequence[Event]) -> list[Event]:
-    """Return the events that people get to see."""
+    """Return the newest events, as many as the monitors show."""
     return list(events[:EVENTS])

@@ -1,4 +1,4 @@
-"""Says what to do about a function or an origin that fails, for the top line and the doctor."""
+"""Says what to do about a function or an origin that fails, for the status headline and `peerage doctor`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .diagnosis.rows import is_origin
 
 
 def of_function(row: usage_text.Row, throttles: Sequence[throttle_rows.Row]) -> str:
-    """Return the advice on the last failure of a row. `throttles` are those of the fleet."""
+    """Return the advice on the last failure of a row. `throttles` holds the fleet's throttles."""
     if refusals.is_refusal(row["failure"]):
         return throttle_text.refusal_advice(throttles, row["failure"]["ago_seconds"])
     if is_origin(row["name"]):

@@ -1,5 +1,5 @@
-"""Notes that a server has been ready: an empty file, named after its master. It outlives the workers, so the
-successor of a server's only worker knows that its host is not new."""
+"""Records that a server has been ready, in an empty file named after its master process. The file outlives the workers,
+so the replacement of a server's only worker knows that its host is not new."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Judges the state of the fleet, for the dashboard, `peerage top` and the doctor.
 
-`judge` does no I/O and reads no clock. Each problem describes the present, or has its time beside it.
+`judge` does no I/O and reads no clock. Each problem is either current, or states when it happened.
 """
 
 from __future__ import annotations
@@ -18,29 +18,29 @@ from .usage_text import ago, span
 
 Snapshot = Mapping[str, Any]  # see snapshot.py
 Row = Mapping[str, Any]
-Level = Literal["bad", "care", "note"]  # a note is too small for the top line
+Level = Literal["bad", "care", "note"]  # a note is too minor for the top line (the status headline)
 
 LONG_S = 10  # a run that takes longer than this is reported
 UNTRIED_S = 60  # how long the top line names a function that has failed, and has not run since
 LOOP_DEATHS_MIN = 3
 ORIGINS_NAMED = 3  # the most origins that the top line names for problems of one kind
-BLOCKED = "breaker-open", "paused"  # the kinds that the line on blocked throttles names
+BLOCKED = "breaker-open", "paused"  # the line about blocked throttles already names these kinds of problem
 TOGETHER_S = 2  # deaths within this time count as one for a crash loop
 LOOP_PAUSE = 1.5  # a crash loop is over once no worker has died for this many of its mean intervals
 LOOP_PAUSE_S_MIN = 6  # the shortest time without a death after which a crash loop is over
 
 
 class Problem(NamedTuple):
-    """One thing that is wrong. `about` and `kind` are those of the doctor's finding."""
+    """Describes one problem. `about` and `kind` match the fields of a finding of `peerage doctor`."""
 
     level: Level
     about: str
     kind: str
     said: str
     fix: str = ""
-    origin: str = ""  # the origin that it is about, also if it is about a throttle of that name
-    state: str = ""  # for a failure or a hang, the words for that origin's row
-    part: str = ""  # the kind of that origin's requests that they are about
+    origin: str = ""  # the origin concerned, even if the problem is about a throttle of that name
+    state: str = ""  # for a failure or a hang, the text for that origin's row
+    part: str = ""  # the kind of request that `state` describes
 
 
 class Judgement(NamedTuple):
@@ -139,7 +139,7 @@ def _of_workers(fleet: Snapshot) -> Iterator[Problem]:
 
 
 def _is_crash_loop(fleet: Snapshot) -> bool:
-    """Return whether workers have died again and again, and still do. Those that die together count once."""
+    """Return whether workers keep dying. Workers that die together count as one death."""
     moments: list[float] = []
     for at in sorted(fleet["deaths"]):
         if not moments or at > moments[-1] + TOGETHER_S:
@@ -173,7 +173,7 @@ def _of_the_past(fleet: Snapshot) -> Iterator[Problem]:
 
 
 def _list_judged(fleet: Snapshot) -> list[Row]:
-    """Return the functions and the kinds of requests that have trouble, with the throttles that may explain it."""
+    """Return the functions and kinds of request that fail or hang, with the throttles that may explain that."""
     functions = [
         {**row, "failure": _present_failure(row, fleet)}
         for row in fleet["functions"]
@@ -188,7 +188,7 @@ def _list_judged(fleet: Snapshot) -> list[Row]:
 
 
 def _with_throttles(row: Row, fleet: Snapshot) -> dict[str, Any]:
-    """Add the throttles that may explain a failure. Those that `upstream` has made concern only their origin."""
+    """Add the throttles that may explain a failure. A throttle that `upstream` has made applies only to its origin."""
     throttles: list[throttle_rows.Row] = fleet["throttles"]
     if is_origin(row["name"]):
         own = [each for each in throttles if row["name"] in (each["name"], each["part_of"])]
@@ -206,15 +206,15 @@ def _fails_now(function: Row) -> bool:
 
 
 def _own_blocks(function: Row) -> list[throttle_rows.Row]:
-    """Return the blocked throttles that are those of this very origin or model."""
+    """Return the blocked throttles that belong to exactly this origin or model."""
     whole = [row for row in function["blocked"] if not row["parent"] and row["model"] == function.get("model")]
     return [row for row in whole if function["name"] == (row["part_of"] if row["model"] else row["name"])]
 
 
 def _is_shut_out(function: Row) -> bool:
-    """Return whether an origin fails behind a blocked throttle of its own. The line on that throttle says it all.
+    """Return whether an origin fails while its own throttle is blocked. The line about that throttle then suffices.
 
-    Any other blocked throttle of the origin explains only its 429 and its refusals."""
+    Any other blocked throttle of the origin explains only its 429 responses and its refusals."""
     is_of_pause = origins.is_limit(function["failure"]) or refusals.is_refusal(function["failure"])
     others = (row for row in function["blocked"] if function["name"] in (row["name"], row["part_of"]))
     return bool(_own_blocks(function)) or (is_of_pause and any(others))
@@ -229,7 +229,7 @@ def _part_of(function: Row) -> str:
 
 
 def _of_hangs(judged: Sequence[Row]) -> Iterator[Problem]:
-    """Yield the kinds that keep their callers waiting, unless that is only the trial of an open breaker."""
+    """Yield a problem for each kind of request that hangs, unless only the trial request of an open breaker hangs."""
     for row in judged:
         if (hang := row["hang"]) and not any(each["breaker_open"] for each in _own_blocks(row)):
             state = usage_text.hang(row)
@@ -256,7 +256,7 @@ def _present_failure(function: Row, fleet: Snapshot) -> RecentFailure | None:
 
 
 def _of_failing(function: Row) -> Problem:
-    """Return the problem of a function that fails. Behind a blocked throttle, only the advice on that one helps."""
+    """Return the problem of a failing function. If a throttle blocks it, only the advice on that throttle helps."""
     name = usage_text.label_of(function)
     failure = function["failure"]
     blocked = function["blocked"]
@@ -294,7 +294,7 @@ def _of_failure(level: Level, row: Row) -> Problem:
 
 
 def _failed_besides(fleet: Snapshot, named: Iterable[Row]) -> list[Row]:
-    """Return the usage rows with a recent failure, but for those of these functions and kinds."""
+    """Return the usage rows with a recent failure, except those of the `named` functions and kinds."""
     names = {(row["cache"], row["name"]) for row in named}
     rows = [row for row in fleet["usage"] if row["failure"] and usage_text.function_of(row) not in names]
     return [_with_throttles(row, fleet) for row in sorted(rows, key=usage_text.identity)]
@@ -329,7 +329,7 @@ def _of_schedules(fleet: Snapshot) -> Iterator[Problem]:
 
 
 def _of_throttles(fleet: Snapshot) -> Iterator[Problem]:
-    """Yield the throttles that refuse callers. A limit that refuses some of them does its job, so it is only a note."""
+    """Yield the throttles that refuse callers. A limit that refuses only some is working, so it gets only a note."""
     for row in fleet["throttles"]:
         if trouble := throttle_text.trouble(row):
             needs_care = throttle_rows.is_blocked(row) or throttle_rows.slot_keeper(row) or throttle_rows.is_spent(row)

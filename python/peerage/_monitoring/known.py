@@ -25,8 +25,8 @@ class Known(NamedTuple):
     versions: dict[str, bool]  # for each version of the cache ("" for none): whether it has `vary`
     near: list[str]  # other caches, with similar names
     renamed: list[str]  # the real name of the cache, if the name is an alias of Django's CACHES
-    keys: list[str]  # what Django's key functions make of the text as a key
-    patterns: list[str]  # what Django's key functions make of the text as a pattern
+    keys: list[str]  # the result of Django's key functions for the text as a key
+    patterns: list[str]  # the result of Django's key functions for the text as a pattern
     functions: list[str]  # the prefixes of the functions of this name, in hex
     names: list[str]  # the names of all caches and functions
     is_without_pages: bool  # the cache is one of Django's CACHES, but its `clear` leaves results and pages

@@ -20,7 +20,7 @@ from .._node.processes._servers import SERVERS
 QUESTION = "patches"
 FIX = "Upgrade peerage, or use an earlier version of that library (docs/reference/settings.md)"
 
-Report = dict[str, str]  # by the name of each patch: why it has failed, or "" if it works
+Report = dict[str, str]  # maps each patch's name to the reason of its failure, or to "" if it works
 
 
 def answer() -> bytes:
@@ -34,7 +34,7 @@ def findings(answers: Iterable[bytes | None], catalog: dict[str, Patch]) -> Iter
     if not reports:
         names = ", ".join(name for name in sorted(catalog) if _is_available(name.partition(".")[0]))
         yield "ok", "patches-possible", f"no worker has listed its patches. These may apply here: {names}", ""
-        for server in SERVERS:  # the processes of a server that peerage does not recognize are no workers
+        for server in SERVERS:  # the processes of a server that peerage does not recognize don't count as workers
             if _is_available(server.package) and (problem := server.missing_function()):
                 name = f"{server.package}.names"
                 yield "note", "patch-failed", f"{name} has failed here ({problem}). {catalog[name].loss}", FIX
@@ -54,7 +54,7 @@ def findings(answers: Iterable[bytes | None], catalog: dict[str, Patch]) -> Iter
 
 def _is_available(package: str) -> bool:
     """Return whether the application could run with this library, as far as the doctor's environment shows."""
-    if package == "uwsgi":  # the server makes this module, so only its program can be found
+    if package == "uwsgi":  # only the server provides this module, so look for its executable
         return bool(shutil.which(package) or shutil.which(package, path=sysconfig.get_path("scripts")))
     with contextlib.suppress(ImportError, ValueError):
         return package == "python" or importlib.util.find_spec(package) is not None

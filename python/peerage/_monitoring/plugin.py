@@ -1,4 +1,4 @@
-"""Fills the seam `monitor` of `_node/seams.py`, which describes each member."""
+"""Implements the seam (extension point) `monitor` of `_node/seams.py`, which describes each member."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from .._node.timings import Timings
     from .._node.usage import Usage
 
-# The modules that answer what a node's figures don't know, by the first word of the question.
+# These modules answer the requests that a node's figures can't answer. The key is the first word of the request.
 ANSWERED_BY = {
     "cache": "_monitoring.known",
     "key": "_monitoring.typed_keys",

@@ -1,4 +1,4 @@
-"""Says in one line whether values that were set are safe, for the dashboard, `peerage top` and `peerage status`."""
+"""Says in one line whether values stored with `set` are safe, for the dashboard, `peerage top` and `peerage status`."""
 
 from __future__ import annotations
 
@@ -80,7 +80,8 @@ def loss(counts: Mapping[str, float]) -> str | None:
 def risk(counts: Mapping[str, float], workers: int) -> str | None:
     """Return a sentence that says why set values are at risk, or None.
 
-    With a single worker only the journal counts, because there is no second replica and no horizon to miss.
+    With a single worker only the journal counts, because there is no second replica and no horizon (tombstone
+    retention) to exceed.
     """
     if fault := journal_fault(counts):
         return fault.capitalize()

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from .._node.node import Node
 
 Row = dict[str, Any]
-OVERDUE_S = 60.0  # a run is overdue after this time plus the lease's ttl, which it waits after a holder's death
+OVERDUE_S = 60.0  # a run is overdue after this time plus the lease's ttl, which must pass if the lease's holder dies
 HEADS = ("SCHEDULE", "WHEN", "LAST RUN", "RESULT", "NEXT RUN")
 METRICS: dict[str, tuple[str, Callable[[Mapping[str, Any]], Any]]] = {
     "last_run_timestamp_seconds": ("When the last run began", lambda row: row["last_run"]),
@@ -59,7 +59,7 @@ def _merge_one(rows: list[Row]) -> Row:
     next_run = min((row["next"] for row in rows if int(row["next"]) > newest["settled"]), default=newest["next"])
     runs = [ScheduleRun(**row["last"]) for row in rows if row["last"]]
     last = max(runs, key=ScheduleRun.order, default=ScheduleRun(0, "none"))
-    if last.slot < newest["settled"]:  # an earlier release has run it, or the result is on its way
+    if last.slot < newest["settled"]:  # an earlier release has run it, or the result has not arrived yet
         last = ScheduleRun(newest["settled"], "unknown", newest["settled"])
     elif last.result == "running" and last.worker and not any(row["running"] for row in rows):
         last = last._replace(result="unknown")

@@ -1,6 +1,6 @@
 """Sums up the workers' reports of their throttles, for the dashboard, `top`, the doctor and `peerage throttle`.
 
-A report always has the counts, the pause and the breaker. A worker leaves out the other fields if it has no value.
+A report always has the counts, the pause and the breaker. A worker omits each other field that has no value.
 """
 
 from __future__ import annotations
@@ -18,55 +18,54 @@ from .usage_text import span
 QUESTION = "throttles"
 RECENT_S = 60.0  # the monitors show a refusal for this long
 LONG_BLOCK_S = 10.0  # a block that runs longer while callers are refused may have leaked its slot
-SAME_PAUSE_S = 2.0  # workers answer at different moments, so their views of one pause differ by up to this
-TRIAL_S = 10  # while callers come, an open breaker refuses or tries one within this time
-SPENT_SHARE = 0.01  # a quota refills all the time, so it counts as spent until it has more than this
+SAME_PAUSE_S = 2.0  # workers answer at different moments, so their views of one pause differ by up to this time
+TRIAL_S = 10  # while there are callers, an open breaker refuses or tries one within this time
+SPENT_SHARE = 0.01  # a quota refills all the time, so it counts as spent until more than this share is left
 LIMIT_REASONS = ("rate", "concurrency")  # the refusals that a higher limit would prevent
 
-# Release 0.13.0 has this place in its saved causes and reports, where later releases have RETRY_AFTER.
+# Release 0.13.0 has this source location in its saved causes and reports, where later releases have RETRY_AFTER.
 _SAVED_RETRY_AFTER = re.compile(r"peerage/http/_throttling\.py:\d+$")
 
 Report = Mapping[str, Any]
 
 
 class Failure(TypedDict):
-    """The last block that has failed."""
+    """Describes the last failure of a `with` block of the throttle."""
 
     exception: str  # the name of its class
     ago_seconds: float
 
 
 class Refusal(TypedDict):
-    """The last caller that was refused."""
+    """Describes the throttle's last refusal of a caller."""
 
     reason: str
     ago_seconds: float
 
 
 class Block(TypedDict):
-    """A block that is running."""
+    """Describes a `with` block of the throttle that is running."""
 
     place: str  # the file and line of its `with`
     seconds: float
 
 
 class Row(TypedDict):
-    """One throttle in all workers."""
+    """Describes one throttle, summed over all workers."""
 
     name: str
-    parent: str | None  # for a pause of one set of a shielded client's credentials, the throttle of that client
-    part_of: (
-        str | None
-    )  # for a throttle that a shielded client has derived, the declared one; `upstream` names that by its origin
+    parent: str | None  # if this is the pause of one set of credentials, the throttle of their shielded client
+    # If a shielded client has derived this throttle, this is the declared one, which `upstream` names by its origin.
+    part_of: str | None
     model: str | None
-    pattern: str | None  # the pattern of the `throttle` dict that has made it
+    pattern: str | None  # the pattern in the `throttle` dict that has created this throttle
     running: int
     waiting: int
     entered: int
     refused: int
     paused_seconds: float
     paused_by: str | None  # the file and line of the call, or the upstream's header, if that is known
-    holder: str | None  # for a pause of credentials, a digest that they have under all models, if that is known
+    holder: str | None  # for a pause of credentials, their digest that is the same under all models, if it is known
     breaker_open: bool
     says: str  # the state in words
     failure: Failure | None
@@ -101,7 +100,7 @@ def merge(reports: Iterable[Report]) -> list[Row]:
 
 
 def _has_widened(row: Row, rows: Mapping[str, Row]) -> bool:
-    """Return whether this is the pause of a route, and a wider pause of its credentials stands for it."""
+    """Return whether this is the pause of a route, and a wider pause of the same credentials covers it."""
     credentials, mark, _ = row["name"].rpartition(ROUTE_MARK)
     wider = [rows[name] for name in (credentials, credentials + BUCKET_MARK + CORE_BUCKET) if mark and name in rows]
     return any(is_blocked(each) and each["paused_seconds"] + SAME_PAUSE_S >= row["paused_seconds"] for each in wider)
@@ -112,13 +111,13 @@ def _is_listed(row: Row) -> bool:
 
 
 def sum_up(name: str, reports: list[Report]) -> Row:
-    """Return the row of one throttle. Without reports, it is that of an idle throttle."""
+    """Return the row of one throttle. Without reports, return the row of an idle throttle."""
     paused_s = max((report["paused_seconds"] for report in reports), default=0.0)
     is_open = any(report["breaker_open"] for report in reports)
     limits = _limits(reports)
     quota, quota_left = _quota(reports, limits)
     facts = facts_of(name)
-    if limits and facts.credentials:  # only the application gives such a name limits
+    if limits and facts.credentials:  # a name with limits is the application's own, even if it looks derived
         facts = Facts(name)
     return Row(
         name=name,
@@ -150,23 +149,23 @@ def is_blocked(row: Row) -> bool:
 
 
 def is_failing(row: Row) -> bool:
-    """Return whether the breaker is open, unless it only waits for a request, which may well close it."""
+    """Return whether the breaker is open, unless it is only waiting for a trial request, which may close it."""
     agos_s = [event["ago_seconds"] for event in (row["failure"], row["refusal"]) if event]
     return row["breaker_open"] and bool(row["running"] or min(agos_s, default=0) <= TRIAL_S)
 
 
 def is_paused_by_upstream(row: Row) -> bool:
-    """Return whether a shielded client has obeyed its upstream. The place of any other pause ends with a line."""
+    """Return whether the upstream asked for this pause. The source of any other pause ends with a line number."""
     return bool(row["parent"] or (row["paused_by"] and not row["paused_by"].rpartition(":")[2].isdigit()))
 
 
 def is_spent(row: Row) -> bool:
-    """Return whether next to nothing is left of the throttle's quota."""
+    """Return whether the throttle's quota is almost used up."""
     return bool(row["quota"]) and (row["quota_left"] or 0) <= SPENT_SHARE * (row["quota"] or 0)
 
 
 def refusing_limit(row: Row) -> str | None:
-    """Return "rate" or "concurrency" if that limit is what has refused callers lately."""
+    """Return "rate" or "concurrency" if that limit has refused callers recently."""
     refusal = row["refusal"]
     if is_blocked(row) or refusal is None or refusal["ago_seconds"] > RECENT_S:
         return None
@@ -174,7 +173,7 @@ def refusing_limit(row: Row) -> str | None:
 
 
 def slot_keeper(row: Row) -> Block | None:
-    """Return a block that has kept its slot for long, while callers are refused for lack of one."""
+    """Return a block that has held its slot for too long, while callers are refused because no slot is free."""
     oldest = row["oldest"]
     is_full = row["running"] >= row["limits"].get("concurrency", 0)
     if refusing_limit(row) == "concurrency" and is_full and oldest and oldest["seconds"] > LONG_BLOCK_S:
@@ -183,7 +182,7 @@ def slot_keeper(row: Row) -> Block | None:
 
 
 def _urgency(row: Row) -> tuple[bool, bool, bool, bool, str]:
-    """Return a sort key without any count, so that the sentences on two throttles keep their order."""
+    """Return a sort key that depends on no count, so that the order of two throttles stays stable."""
     has_refused = is_blocked(row) and row["refused"]
     return not row["breaker_open"], not row["paused_seconds"], bool(row["parent"]), not has_refused, row["name"]
 
@@ -198,7 +197,7 @@ def _state(paused_s: float, *, is_open: bool) -> str:
 
 
 def _place_of_pause(reports: list[Report], paused_s: float) -> str | None:
-    """Return the place of the call whose pause ends with the present one. Other calls made earlier or shorter ones."""
+    """Return the source location of the call that set the current pause. Other calls set earlier or shorter ones."""
     for report in reports:
         left_s = report.get("pause_left_seconds")
         if paused_s and left_s and abs(left_s - paused_s) <= SAME_PAUSE_S:
@@ -242,7 +241,7 @@ def _limits(reports: list[Report]) -> dict[str, Any]:
 
 
 def _quota(reports: list[Report], limits: Mapping[str, Any]) -> tuple[int | None, int | None]:
-    """Return the quota and what is left of it. The decider knows that exactly, and the others have copies."""
+    """Return the quota and its remainder. The deciding worker knows the exact remainder; the others have copies."""
     having = [report for report in reports if report.get("quota")]
     best = min(having, key=lambda report: (not report["decides"], report["quota_left"]), default=None)
     unused = read_quota(limits.get("quota"))[0] or None

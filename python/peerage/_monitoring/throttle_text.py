@@ -1,7 +1,7 @@
 """Puts the rows of throttles into words: what keeps callers out, and what to do about it.
 
 The text is plain: whoever prints it escapes control characters. Only a name within a sentence is escaped here, because
-a control for the direction of text would turn the rest of that sentence around.
+a bidirectional control character would reverse the rest of that sentence.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ NAME_CHARS_MAX = 80  # the longest name within a sentence, so that the state aft
 
 
 class Trouble(NamedTuple):
-    """Why a throttle refuses callers."""
+    """Describes why a throttle refuses callers."""
 
     kind: str  # the kind of the doctor's finding
     said: str
@@ -108,7 +108,7 @@ def _refusing_options(row: Row) -> list[str]:
 
 
 def blocked_line(rows: Sequence[Row]) -> str:
-    """Return a line about the first throttle that lets nobody in, or an empty one."""
+    """Return a line about the first blocked throttle, or "" if none is blocked."""
     blocked = [found for row in rows if is_blocked(row) and (found := trouble(row))]
     if len(blocked) > 2:
         return f"{blocked[0].said}. {len(blocked) - 1:,} more throttles are blocked"
@@ -118,7 +118,7 @@ def blocked_line(rows: Sequence[Row]) -> str:
 def refusal_advice(rows: Sequence[Row], ago_s: float) -> str:
     """Return the advice for a function that last failed with a `ThrottledError`, `ago_s` seconds ago.
 
-    The throttle that has refused it is taken to be the one whose last refusal is the nearest in time."""
+    The refusing throttle is assumed to be the one whose last refusal is closest in time."""
     distances = {at: abs(row["refusal"]["ago_seconds"] - ago_s) for at, row in enumerate(rows) if row["refusal"]}
     if distances and (found := trouble(rows[min(distances, key=distances.__getitem__)])):
         return f"{found.said}. {found.fix}"
@@ -126,7 +126,7 @@ def refusal_advice(rows: Sequence[Row], ago_s: float) -> str:
 
 
 def cause(row: Row) -> str:
-    """Return a few words on what keeps callers out, to stand beside the throttle's name and state."""
+    """Return a short text on why callers are refused, to be shown beside the throttle's name and state."""
     if row["breaker_open"]:
         return row["failure"]["exception"] if row["failure"] else ""
     if row["paused_seconds"]:
@@ -141,7 +141,7 @@ def cause(row: Row) -> str:
 
 
 def last_failure(row: Row) -> str:
-    """Return the class of the last failure, with its age unless it is the present one."""
+    """Return the class of the last failure, with its age if it is older than TRIAL_S."""
     if not (failure := row["failure"]):
         return ""
     is_old = failure["ago_seconds"] > TRIAL_S
@@ -221,7 +221,7 @@ def report(row: Row) -> list[str]:
 
 
 def advice(row: Row) -> list[str]:
-    """Return two lines, on why the throttle refuses callers and on the fix, or none if it refuses nobody."""
+    """Return two lines, the cause of the throttle's refusals and the fix, or no lines if it refuses nobody."""
     if found := trouble(row):
         return [f"{found.said}.", found.fix]
     return []

@@ -1,6 +1,6 @@
-"""Gives each upstream that `peerage.http.upstream` has named one row, with the figures of its origins and throttles.
+"""Builds one row for each upstream named by `peerage.http.upstream`, with the figures of its origins and throttles.
 
-A row's state comes from the problems of the top line, and from the rules by which that line judges throttles.
+A row's state comes from the problems that `judgement.py` finds, and from its rules for throttles.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from .usage_text import counted, listed, part, span
 ACTIVE = "active"
 NEVER_CALLED = "never called"
 ADVICE = "If they should have, check the scheme, host and port in upstream(), and that it covers the client's library"
-PARTS_MAX = 20  # the most parts of one upstream, since visitors may cause any number of paused models
+PARTS_MAX = 20  # the most parts listed for one upstream, since visitors may cause any number of paused models
 STATES_MAX = 3
 LEVELS = "well", "care", "bad"
 
@@ -29,7 +29,7 @@ class Part(TypedDict):
     """A model, a pattern or a subdomain with a throttle of its own."""
 
     name: str  # such as "model gpt-4o" or "/files/*"
-    throttle: str  # it is empty for a pattern that no request has fitted
+    throttle: str  # empty for a pattern that no request has matched
     level: str
     says: str
     open: int | None
@@ -37,16 +37,16 @@ class Part(TypedDict):
 
 
 class Row(TypedDict):
-    """One named upstream in all workers. A name with a wildcard adds up its subdomains."""
+    """Describes one named upstream, summed over all workers. A name with a wildcard sums up its subdomains."""
 
     origin: str
     is_called: bool
     requests: float  # the requests of the last five minutes
     hits: float  # the hits among them, including those that have waited for another caller's fetch
     outcomes: dict[str, int]  # the outcomes of the other requests, the commonest first
-    reasons: dict[str, int]  # the reasons why they were no hits
+    reasons: dict[str, int]  # the reasons why they were not hits
     reasons_say: str
-    open: int | None  # the requests and streams that hold a slot. None: without limits, a stream holds none
+    open: int | None  # the requests and streams that hold a slot. None without limits, as streams then hold none
     paused_seconds: float
     quota_says: str  # what is left of its quota, or ""
     level: str  # one of LEVELS
@@ -107,7 +107,7 @@ def with_problems(rows: Sequence[Row], problems: Iterable[Mapping[str, Any]]) ->
 
 
 def _add_state(line: Row | Part, state: str, level: str) -> None:
-    """Add a state to a line. A worse one than all others comes first."""
+    """Add a state to a table row. If it is worse than all others, it comes first."""
     states = [] if line["level"] == "well" else line["says"].split("; ")
     is_worst = LEVELS.index(level) > LEVELS.index(line["level"])
     line["says"] = "; ".join(([state, *states] if is_worst else [*states, state])[:STATES_MAX])
@@ -144,7 +144,7 @@ def _sum_up(
         hits=sum(min(hits, requests) for requests, hits in counts),
         outcomes=commonest_first(sum((Counter(each["outcomes"]) for each in recent), Counter())),
         reasons=reasons,
-        reasons_say=listed(dict(sorted(reasons.items()))),  # by name, so that they keep their places
+        reasons_say=listed(dict(sorted(reasons.items()))),  # sorted by name, so that the order is stable
         open=_count_open(declared),
         paused_seconds=max((row["paused_seconds"] for row in declared), default=0.0),
         quota_says=throttle_text.quota_line(least) if least else "",
@@ -164,7 +164,7 @@ def _name_of(origin: str, throttle: throttle_rows.Row) -> str:
 
 
 def _list_parts(origin: str, throttles: Sequence[throttle_rows.Row]) -> list[Part]:
-    """Return the parts by name. A subdomain is listed only while it keeps callers out."""
+    """Return the parts by name. A subdomain is listed only while it refuses callers."""
     by_name: dict[str, list[throttle_rows.Row]] = {}
     for row in throttles:
         if (name := _name_of(origin, row)) and (row["part_of"] or _trouble_of(row)):
@@ -175,7 +175,7 @@ def _list_parts(origin: str, throttles: Sequence[throttle_rows.Row]) -> list[Par
 
 
 def _describe_part(name: str, throttles: Sequence[throttle_rows.Row]) -> Part:
-    """Return the row of one part. `throttles` has the part's own, if it is listed, and those of its paused keys."""
+    """Return the row of one part. `throttles` holds the part's own, if listed, and those of its paused API keys."""
     own = [row for row in throttles if not row["parent"]]
     return Part(
         name=name,
@@ -218,7 +218,7 @@ def _of_keys(throttles: Sequence[throttle_rows.Row]) -> list[str]:
     if not paused:
         return []
     left = span(max(row["paused_seconds"] for row in paused))
-    # The same key has another digest under each model, and only a worker that has paused it knows that it is the same.
+    # An API key has a different digest under each model. Only a worker that has paused it knows that they are one key.
     digests = Counter(parent for parent, _ in {(row["parent"], facts_of(row["name"]).credentials) for row in paused})
     keys = max(*digests.values(), len({row["holder"] for row in paused} - {None}))
     return [f"a key is paused for {left}" if keys == 1 else f"{keys:,} keys are paused for up to {left}"]

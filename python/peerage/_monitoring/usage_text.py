@@ -1,6 +1,6 @@
 """Puts the usage of functions, views and caches into words, for `peerage top` and `peerage explain NAME`.
 
-The rows come from `_node.diagnosis`. The text is plain: whoever prints it escapes control characters.
+The rows come from `diagnosis/`. The text is plain: whoever prints it escapes control characters.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def listed(counts: Mapping[str, int]) -> str:
 
 
 def duration(seconds: float | None) -> str:
-    """Format a duration in a unit that suits its size. No time at all gives a dash."""
+    """Format a duration in a unit that suits its size. Zero or None gives a dash."""
     if not seconds:
         return "-"
     if seconds < 0.9995:
@@ -44,7 +44,7 @@ def duration(seconds: float | None) -> str:
 
 
 def span(seconds: float) -> str:
-    """Format the time since or until an event, which is one second at least."""
+    """Format the time since or until an event, rounded up to at least one second."""
     if seconds < 119.5:
         return f"{max(seconds, 1):.0f} s"
     if seconds < 7170:
@@ -137,7 +137,7 @@ def _reasons(row: Row) -> dict[str, str]:
 
 
 def _answers(row: Row) -> str:
-    """Return the parts of the requests, such as "80 stored, 37 waited, 3 missed, 0 raised"."""
+    """Return the breakdown of the requests, such as "80 stored, 37 waited, 3 missed, 0 raised"."""
     stored = row["hits"] - row["waited"]
     if outcomes := row.get("outcomes"):
         others = ", ".join(f"{count:,} {outcome}" for outcome, count in outcomes.items())
@@ -260,7 +260,7 @@ def report(row: Row) -> list[str]:
 
 
 def _queries(row: Row) -> list[str]:
-    """Return the lines on the queries that cause misses. Each cure stands once, below all queries that it helps."""
+    """Return the lines on the queries that cause misses. Each fix appears once, below all queries that it helps."""
     lines = []
     if row["queries"]:
         lines = ["  queries that cause misses"]

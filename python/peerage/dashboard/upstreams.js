@@ -5,7 +5,7 @@ import { Table, allowBreaks, make, write, writeLines } from "./table.js";
 
 const section = document.querySelector("#upstreams");
 
-/* Each line of the table has its `upstream`, and the figures of either that or one of its parts. */
+/* Each line of the table refers to its `upstream`, and has the figures of that upstream or of one of its parts. */
 const linesOf = (upstream) => [upstream, ...upstream.parts].map((line) => ({ name: upstream.origin, ...line, upstream }));
 const isPart = (line) => "throttle" in line;
 const needsCare = (line) => line.level !== "well" || line.is_called === false;
@@ -36,7 +36,7 @@ function writeState(line, cell) {
   cell.className = `whole ${line.level === "bad" ? "bad" : needsCare(line) ? "care" : "soft"}`;
 }
 
-/* Returns a column. A part stays below its upstream in any order. */
+/* Returns a column. A part stays below its upstream in every sort order. */
 const column = (title, order, cell, kind = "") => ({ title, kind, cell, order: (line) => order(line.upstream) });
 const saying = (say) => (line, cell) => write(cell, say(line));
 const hitRate = (line) => (isPart(line) ? "" : line.requests ? text(part(line.hits / line.requests)) : "–");

@@ -1,6 +1,6 @@
 """Reports the recent failures of a function: the class of the last one, and the stale results that hide them.
 
-The text of an exception may hold a URL with a token, or a visitor's data. So only the log has it.
+The message of an exception may hold a URL with a token, or a visitor's data. So it appears only in the log.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ if TYPE_CHECKING:
     from .rows import RecentFailure, WorkerRow
 
 RECENT_S = 300.0  # a failure counts as recent for as long as the dashboard counts the failed run
-PRESENT_S = 6  # what has not run for longer may have recovered, and is shown with its time
-MOMENT_S = 3.0  # a failure this recent counts as the present, even if another run has succeeded since
+PRESENT_S = 6  # a function that has not run for longer may have recovered, so its failure is shown with its age
+MOMENT_S = 3.0  # a failure this recent counts as ongoing, even if another run has succeeded since
 NAME_LENGTH_MAX = 120
 
 
 def of_usage(native: Node, usage: Usage) -> RecentFailure | None:
-    """Return the last failure in this process, unless it is long ago and no stale result hides it any more."""
+    """Return the last failure in this process, unless it is old and no stale result hides it any more."""
     if usage.last_failure is None:
         return None
     kind, failed_at = usage.last_failure
     now = time.monotonic()
-    ended_at = min(usage.last_success or -math.inf, now - MOMENT_S)  # the failures before it are over
+    ended_at = min(usage.last_success or -math.inf, now - MOMENT_S)  # failures before this time are resolved
     hiding = [item for item in usage.stale_results.copy().items() if item[1].failed_at >= ended_at]
     oldest_first = sorted(hiding, key=lambda item: item[1].stored_at)
     age = next((now - stale.stored_at for key, stale in oldest_first if _is_served(native, key, stale)), None)
@@ -53,14 +53,14 @@ def has_recovered(total: WorkerRow) -> bool:
 
 
 def is_over(total: WorkerRow) -> bool:
-    """Return whether runs succeed, and none has failed a moment ago."""
+    """Return whether runs succeed, and none has failed within the last MOMENT_S."""
     if total["failure"] is None:
         return total["succeeded_ago_seconds"] is not None
     return has_recovered(total) and total["failure"]["ago_seconds"] > MOMENT_S
 
 
 def of_fleet(total: WorkerRow) -> RecentFailure | None:
-    """Return the fleet's last failure. After a function has recovered, refusals take its place while they last.
+    """Return the fleet's last failure. After a function has recovered, return a throttle's refusal while those last.
 
     The worker that has served a stale result may not know of its replacement."""
     failure = total["failure"]
@@ -92,7 +92,7 @@ def _is_served(native: Node, key: bytes, stale: StaleResult) -> bool:
     if now > stale.reported_until:
         return False
     age_ms = _describe_entry(native, key).get("age_ms")
-    # Ages from other workers are not exact, so a newer result is one that is nearer to the failure.
+    # Ages from other workers are inexact, so a result counts as newer if it is closer in time to the failure.
     return age_ms is None or now - age_ms / 1000 < (stale.stored_at + stale.failed_at) / 2
 
 

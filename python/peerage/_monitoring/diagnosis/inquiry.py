@@ -11,7 +11,7 @@ from ..._base import greenlets
 from . import verdicts
 from .rows import Row, WorkerRow, subject_of
 
-NAME_BYTES_MAX = 1000  # a question has room for no more, and no name is so long
+NAME_BYTES_MAX = 1000  # a request has no room for a longer name, and no real name is that long
 
 
 class AnsweringNode(Protocol):
@@ -25,7 +25,7 @@ class AnsweringNode(Protocol):
 def ask_workers(
     node: AnsweringNode, all_hosts: bool = False, name: str = "", *, has_greenlets: bool = True
 ) -> dict[str, list[WorkerRow]]:
-    """Return the rows of each worker that answers, by its address, this one first. It blocks for up to PEER_TIMEOUT.
+    """Return the rows of each worker that answers, by address, starting with this one. Blocks for up to PEER_TIMEOUT.
 
     A thread of our own passes `has_greenlets=False`, or gevent would give it a hub that is never freed."""
     question = f"usage {name}" if name else "usage"
@@ -43,7 +43,7 @@ def ask_fleet(node: AnsweringNode, name: str = "", *, has_greenlets: bool = True
         return []
     ask = functools.partial(ask_workers, node, True, has_greenlets=has_greenlets)
     rows = verdicts.merge(ask(name).values())
-    # Only its callers know the qualified name of a function with `name=`. So its owners are asked by the latter.
+    # Only callers know the qualified name of a function with `name=`. So its owners are asked by that `name=`.
     for at, row in enumerate(rows):
         if name and name == row["function"] != row["name"]:
             whole = verdicts.merge(ask(row["name"]).values())

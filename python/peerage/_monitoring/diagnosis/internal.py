@@ -2,7 +2,7 @@
 
 PATHS = "peerage.paths"  # the directory of shielded HTTP clients
 
-# The last two names have keys that are written by hand. A store counts them with their closing parenthesis.
+# The keys of the last two caches are built by hand, so a store counts them under a name with the closing parenthesis.
 CACHES = frozenset(
     {
         PATHS,

@@ -1,6 +1,6 @@
-"""Finds the kinds of request to an origin that have trouble. A kind is a model, or else a method.
+"""Finds the kinds of request to an origin that fail or hang. A kind is the request's model, or else its HTTP method.
 
-native/core/http/health.h has the rules, by which a kind fails as a function does.
+native/core/http/health.h has the rules. They decide that a kind fails in the same way as for a function.
 """
 
 from __future__ import annotations
@@ -14,20 +14,20 @@ from . import origins, refusals
 from .rows import RecentFailure
 from .traffic import TrafficRow
 
-HANG_S = 4.0  # a request that waits this long hangs; a monitor learns of that up to four seconds later
+HANG_S = 4.0  # a request that waits this long counts as hanging; a monitor learns of it up to four seconds later
 
 
 class Hang(TypedDict):
-    """How a kind keeps its callers waiting."""
+    """Describes how one kind of request keeps its callers waiting."""
 
     seconds: float
     waiting: int
-    is_total: bool  # it has answered no other request meanwhile
+    is_total: bool  # no other request of this kind was answered meanwhile
     is_serious: bool
 
 
 class Kind(TypedDict):
-    """A kind that has trouble."""
+    """Describes a kind of request that fails or hangs."""
 
     kind: str  # such as "model large" or "POST". It is empty for a method that is the origin's only kind
     model: str | None
@@ -39,7 +39,7 @@ class Kind(TypedDict):
 
 
 class Verdict(NamedTuple):
-    """What `struct health_verdict` has."""
+    """Mirrors the engine's `struct health_verdict`."""
 
     hang: Hang | None
     failing: dict[str, float] | None
@@ -56,13 +56,13 @@ def verdict_on(workers: Sequence[TrafficRow]) -> Verdict:
 
 
 def name_of(row: TrafficRow) -> str:
-    """Return the name of a worker's kind. The previous release has one for all, without a name."""
+    """Return the name of a row's kind of request. The previous release sends one unnamed row for all kinds."""
     name = f"model {shown_model(row['kind'])}" if row["is_model"] else shown_model(row["kind"] or "others")
     return f"streams of {name}" if row["is_stream"] else name if row["kind"] else ""
 
 
 def judge(rows: Sequence[TrafficRow], of_origin: RecentFailure | None) -> list[Kind]:
-    """Return the kinds of one origin that have trouble, the worst first. `of_origin` knows of stale responses."""
+    """Return an origin's kinds that fail or hang, the worst first. `of_origin` gives the age of stale responses."""
     by_name: dict[str, list[TrafficRow]] = {}
     for row in rows:
         by_name.setdefault(name_of(row), []).append(row)

@@ -1,4 +1,4 @@
-"""One worker's rows: what its callers have counted (usage.py), together with the tallies of its store."""
+"""Builds one worker's rows from what its callers have counted (usage.py) and from the tallies of its store."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ from .rows import (
 )
 
 ROWS_MAX = 200  # the most rows that a worker sends, apart from the row that sums up all others
-QUERIES_MAX = 32  # the most queries that it sends for one function
+QUERIES_MAX = 32  # the most queries that a worker sends for one function
 
 
 class UsageLedger:
-    """The counts of one node since its start. They outlive their Usage, so that they only grow."""
+    """Holds one node's counts since its start. A count outlives its Usage object, so it never decreases."""
 
     def __init__(self, native: Node, usages: Iterable[Usage]) -> None:
-        """Begin to count. `usages` are those that exist already, whose counts so far belong to a fork's parent."""
+        """Start counting. `usages` are the existing ones, whose counts so far belong to the parent of a fork."""
         self._native = native
         self._inherited = weakref.WeakKeyDictionary(
             {usage: counts for usage in usages if (counts := _counts_of(usage))}
@@ -48,7 +48,7 @@ class UsageLedger:
         return counts - inherited if inherited else counts
 
     def save(self, changed: Iterable[Usage]) -> None:
-        """Remember the counts of these usages, and sum up those that the garbage collector has taken."""
+        """Remember the counts of these usages, and sum up those that were garbage-collected."""
         for usage in changed:
             self._last_seen[weakref.ref(usage)] = Subject.of(usage.tally), self._own_counts(usage)
         for reference in [reference for reference in list(self._last_seen) if reference() is None]:
@@ -73,7 +73,7 @@ class UsageLedger:
             outdated_by = row_of(Subject.of(tally_name))["outdated_by"]
             source = name_of_source(label)
             outdated_by[source] = outdated_by.get(source, 0) + count
-        # Another thread may change these dicts. `copy` is one step, whereas `list(items())` may be interrupted.
+        # Another thread may change these dicts. `copy` is atomic, whereas `list(items())` may be interrupted.
         collected = [seen for reference, seen in self._last_seen.copy().items() if reference() is None]
         for subject, counts in (*self._of_collected.copy().items(), *collected):
             _add_counts(row_of(subject), counts)
@@ -96,7 +96,7 @@ class UsageLedger:
                 row["slices"] |= {shown(table): read for table, read in usage.slices.copy().items()}
                 if usage.observer is not None and usage.runs >= sampling.get(subject, usage).runs:
                     sampling[subject] = usage
-        if not is_bounded:  # series.py has a bound of its own, and begins the series of those that are idle
+        if not is_bounded:  # series.py has its own limit, and also starts series for idle functions
             for usage in usages:
                 row_of(Subject.of(usage.tally))
             return list(rows.values())
@@ -114,12 +114,12 @@ class UsageLedger:
 
 
 def _counts_of(usage: Usage) -> Counter[str]:
-    """Return the counts of a Usage that are not zero, by the fields of a row, by cause and by reason."""
+    """Return the nonzero counts of a Usage, keyed by row field, by cause and by reason."""
     totals = usage.totals()
     if not (totals.lookups or totals.runs):
         return Counter()
     counts: Counter[str] = Counter(dict(usage.notes))
-    passed_on = counts.pop("passed_on", 0)  # the page under a URL only told the request which variant to ask for
+    passed_on = counts.pop("passed_on", 0)  # these hits only told the request which variant of a page to ask for
     exempt_runs = counts.pop("exempt_runs", 0)
     runs = totals.runs - exempt_runs
     # Only a function counts a request that ends with an exception.
@@ -147,7 +147,7 @@ def _counts_of(usage: Usage) -> Counter[str]:
 
 
 def _add_timings(row: WorkerRow, usage: Usage, counts: Counter[str]) -> None:
-    """Charge each miss and each fetched hit with the median of those that were timed."""
+    """Estimate the cost of all misses and remote hits from the median of those that were timed."""
     if (miss := median(usage.costs.misses)) is not None:
         row["timed_misses"] += counts["computed"]
         row["miss_seconds"] += counts["computed"] * miss
@@ -158,7 +158,7 @@ def _add_timings(row: WorkerRow, usage: Usage, counts: Counter[str]) -> None:
 
 
 def _add_queries(row: WorkerRow, usage: Usage) -> None:
-    """Add the most frequent queries, and first those whose tables have invalidated results in this worker."""
+    """Add the most frequent queries, preferring those whose tables have invalidated results in this worker."""
     blames = {table_of(source): count for source, count in row["outdated_by"].items()}
     ranked = sorted((blames.get(site[1], 0) * runs, runs, site) for site, runs in usage.queries.copy().items())
     row["queries"] += [(site, runs) for _, runs, site in ranked[-QUERIES_MAX:]]
@@ -177,7 +177,7 @@ def _add_counts(row: WorkerRow, counts: Mapping[str, int]) -> None:
 
 
 def _bounded(rows: dict[Subject, WorkerRow]) -> dict[Subject, WorkerRow]:
-    """Keep the named upstreams and the largest, most missed and most hit, up to ROWS_MAX. Add up all others."""
+    """Keep up to ROWS_MAX rows: named upstreams, then the largest, most missed and most hit. Sum up the rest."""
     if len(rows) <= ROWS_MAX:
         return rows
     other = rows.pop(OTHER, None) or empty_row(OTHER)

@@ -7,7 +7,7 @@ from .cures import IGNORE_LOCKS, NO_AUTOFLUSH
 
 MISSES_MIN = 16
 
-# The reasons by their names in `Usage.note`. Each text continues the words "Most runs".
+# Maps each reason's name in `Usage.note` to a text that continues the words "Most runs".
 REASONS = {
     "locked": "are in a transaction that has locked or written, while one of their tables was written in the last ten "
     "seconds or another caller was running the function. A stored result might be older than the lock. "
@@ -19,7 +19,7 @@ REASONS = {
 
 
 def loses_most_hits(usage: Usage) -> bool:
-    """Return whether the REASONS explain more misses than there were hits. One run of a long list is not enough."""
+    """Return whether the REASONS explain more misses than there were hits. One large batch is not enough."""
     lost = sum(usage.notes.get(reason, 0) for reason in REASONS)
     return min(lost, usage.runs + 1) >= MISSES_MIN and lost > usage.totals().hits
 

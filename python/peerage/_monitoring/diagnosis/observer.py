@@ -1,8 +1,8 @@
 """Observes one function in one worker: the arguments of its runs, its cached callers, and what a call costs.
 
-All of that is sampled, so that a miss pays little. Costs come from a few real calls (_node/timings.py). Nothing is
-made a second time to be measured: the application would notice a further call of `vary` or `__cache_key__`, and the
-store a further hit.
+All of that is sampled, so that it adds little to a miss. Costs come from a few real calls (_node/timings.py). No work
+is repeated in order to measure it: the application would notice a further call of `vary` or `__cache_key__`, and the
+store would count a further hit.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from .rows import Subject, WorkerRow
 from .samples import SAMPLE_EVERY, SAMPLES, Samples
 from .unhit import Detector
 
-CALLERS_KEPT = 64  # the latest sampled runs, whose callers are remembered
-FIRST_TIMED = 64  # hits after the decoration. Only the latest timings are kept, so those of a cold start drop out
-TIMED = 8  # hits, at each sampled run and in each step of the figures
+CALLERS_KEPT = 64  # the callers of this many latest sampled runs are remembered
+FIRST_TIMED = 64  # this many first hits are timed. Only the latest timings are kept, so those of a cold start drop out
+TIMED = 8  # this many hits are timed at each sampled run, and in each time step of the statistics
 TIMINGS_MIN = 8
 
 
 class Observer:
-    """Holds the samples of one function. `parameters` are those in its keys, in their order there."""
+    """Holds the samples of one function. `parameters` names the parameters in its keys, in key order."""
 
     def __init__(self, detector: Detector, usage: Usage, timings: Timings, parameters: Sequence[str]) -> None:
         self._detector = detector
@@ -41,7 +41,7 @@ class Observer:
         timings.time_hits(FIRST_TIMED)
 
     def note_miss(self, call: Call) -> None:
-        """Note a call whose function has run because no result was there."""
+        """Record a call whose function has run because no result was cached."""
         if call.variant.has_digest:
             self._check_variants(call.text)
         if self.count_run():
@@ -53,7 +53,7 @@ class Observer:
         return self._runs >= self._sample_at
 
     def sample(self, key_text: bytes) -> None:
-        """Remember the arguments and callers of the latest run, and look now and then whether it has any hits."""
+        """Record the arguments and callers of the latest run, and check periodically whether the function has hits."""
         runs = self._runs
         if runs < SAMPLES:
             self._sample_at = runs + 1
@@ -68,7 +68,7 @@ class Observer:
             self._detector.check_runs(self._usage, runs)
 
     def time_again(self) -> None:
-        """Have a few more calls timed, so that the figures follow a change in the arguments or results."""
+        """Request timings of a few more hits, so that the estimates track changes in the arguments or results."""
         self._timings.time_hits(TIMED)
 
     def kinds(self) -> tuple[set[str], set[str]]:
@@ -80,7 +80,7 @@ class Observer:
         usage = self._usage
         if usage.is_reported or not self._detector.keeps_varying(usage, key_text):
             return
-        # Below a caller that absorbs the repeated calls, no other key would bring hits.
+        # If a cached caller already answers the repeated calls, a different key would not bring more hits.
         if usage.totals().hits or not self._find_absorbing([*map(weakref.ref, usages_running())]):
             usage.report(f"{usage.label}() {self._describe_variants(key_text)}")
 
@@ -91,7 +91,7 @@ class Observer:
                 "timestamp, a random id, a counter or a client's cookie, give their class a __cache_key__()"
             )
         cure = cures.PASS_ID
-        if not self._usage.tables:  # a row with `__cache_key__` would add its table, which is being written
+        if not self._usage.tables:  # a row with `__cache_key__` would add a dependency on its busy table
             cure += ", or give its class a __cache_key__()"
         return (
             "keeps running for the same row, because a column or attribute keeps changing. "
@@ -117,13 +117,13 @@ class Observer:
         for reference in callers:
             caller = reference()
             if caller is not None and caller.is_dependent:
-                return None  # it runs again when this function's result is invalidated, and then needs the others
+                return None  # this caller reruns when one result of this function is invalidated, and reuses the rest
             if caller is not None and caller is not self._usage and caller.totals().hits > caller.runs:
                 return caller
         return None
 
     def _describe_cost(self, row: WorkerRow) -> None:
-        """Charge each request for a key and a copy."""
+        """Estimate the time that all requests spent on building keys and copying results."""
         keys, copies = self._timings.read()
         if len(keys) >= TIMINGS_MIN:
             requests = row["requests"]
@@ -136,5 +136,5 @@ class Observer:
 
 
 def _median(seconds: list[float]) -> float:
-    """Return the middle timing. Unlike the mean, it ignores a call during which the process had to wait for the CPU."""
+    """Return the median timing. Unlike the mean, it ignores a call during which the process had to wait for the CPU."""
     return sorted(seconds)[len(seconds) // 2]

@@ -20,14 +20,14 @@ if TYPE_CHECKING:
 TOO_MANY_REQUESTS = "HTTP 429"
 _AS_LIMIT = " (a rate limit)"
 
-# The reasons that are no `detail` of `Cache-Status`.
+# These reasons are not values of `detail` in `Cache-Status`.
 FAILURE = "failure"
 MISS = "miss"
 STALE = "outdated"
 CACHE_CONTROL = "cache-control"
 UPLOAD = "upload"
 
-DOUBTS_MIN = 20  # this many POSTs that a pattern should perhaps have made reads get advice
+DOUBTS_MIN = 20  # advice is given once this many POSTs were not cached although a pattern may have meant them
 
 # Why a response is not stored, by the `detail` of its `Cache-Status`. Each text continues the words "Most responses".
 UNSTORED = {
@@ -79,7 +79,7 @@ _CAUSES = {
 
 
 def name_of_limit(status: str) -> str:
-    """Return the name of a failure that is a rate limit, from that of its status, such as "HTTP 403"."""
+    """Return the name of a rate-limit failure, given the name of its status, such as "HTTP 403"."""
     return status if status == TOO_MANY_REQUESTS else status + _AS_LIMIT
 
 
@@ -121,7 +121,7 @@ def count_uncached(row: WorkerRow) -> dict[str, int]:
 
 
 def without_ended(counts: Mapping[str, int], total: WorkerRow) -> dict[str, int]:
-    """Return the counts without the reasons that no request has had for long."""
+    """Return the counts without the reasons that have not occurred within RECENT_S."""
     agos_s = {reason: traffic.reason_ago_s(total["traffic"], reason) or 0.0 for reason in counts}
     return {reason: count for reason, count in counts.items() if agos_s[reason] <= RECENT_S}
 
@@ -136,7 +136,7 @@ def without_models(uncached: dict[str, int], total: WorkerRow) -> dict[str, int]
 
 
 def explain_patterns(total: WorkerRow) -> str:
-    """Return why patterns of `ttl` cache no POST in any worker, or ""."""
+    """Return why the patterns in `ttl` have cached no POST in any worker, or ""."""
     doubts = [doubt for each in total["traffic"] for doubt in each["doubts"]]
     working = {digest for digest, _, sentence in doubts if not sentence}
     posts: Counter[str] = Counter()
@@ -177,7 +177,7 @@ def explain_refusals(total: WorkerRow) -> str:
 
 
 def explain_cause(cause: str, total: WorkerRow) -> str:
-    """Return the sentences for a cause of misses, or "" if only the reasons for not storing could explain it."""
+    """Return the sentences for a cause of misses, or "" if only the reasons in UNSTORED could explain it."""
     if cause not in _CAUSES:
         return ""
     most = "Most" if 2 * total["misses"][cause] > sum(total["misses"].values()) else "Many"

@@ -1,4 +1,4 @@
-"""The records that describe one function, view or cache: in one worker, and summed over the fleet."""
+"""Defines the records (rows) that describe one function, view or cache, in one worker and summed over the fleet."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ CAUSE_TEXTS = {
 }
 CAUSES = tuple(CAUSE_TEXTS)
 
-OWN_CACHES = ("peerage.", "peerage ")  # they hold leases and lists of versions, for which a miss is no fault
+OWN_CACHES = ("peerage.", "peerage ")  # these caches hold leases and version lists, whose misses are normal
 
-# The labels of a table, in front of its name, and of the schema, among the sources of a dependent result.
+# Among the sources of a dependent result, a table has the first label before its name, and the schema has the second.
 TABLE_SOURCE = "peerage.tables/"
 SCHEMA_SOURCE = "peerage.schema"
 
@@ -39,12 +39,12 @@ WHOLE = "all, because "  # begins the description of a query that reads a whole 
 AT_ROUTE = " at /"  # joins the name of a generic view and one of its routes
 
 OTHER_ORIGINS = "(other origins)"  # all origins of a cache beyond `ORIGINS_MAX`
-SHIELD_KEYS = "peerage.http"  # it stands where a function's name would, in the keys of shielded clients
+SHIELD_KEYS = "peerage.http"  # takes the place of a function's name in the keys of shielded clients
 
 Kind = Literal["function", "view", "origin", "cache", "other"]
 
 _SCHEME = re.compile(r"[a-z][a-z0-9+.-]*://", re.IGNORECASE)
-_RANDOM_END = re.compile(r"\.[0-9a-f]{16}$")  # a lambda or a closure has one in its name
+_RANDOM_END = re.compile(r"\.[0-9a-f]{16}$")  # the name of a lambda or closure has this random suffix
 
 
 class Subject(NamedTuple):
@@ -56,7 +56,7 @@ class Subject(NamedTuple):
 
     @classmethod
     def of(cls, tally_name: bytes) -> Subject:
-        """Read `cache:function`, `cache/view` or `cache`. All versions and all copies of a function are one subject."""
+        """Parse `cache:function`, `cache/view` or `cache`. All versions and copies of a function are one subject."""
         if not tally_name:
             return OTHER
         text = without_versions(tally_name.removeprefix(b"("))
@@ -76,7 +76,7 @@ def is_origin(name: str) -> bool:
 
 
 def _subject(cache: str, name: str, kind: Kind) -> Subject:
-    """Return a subject. A store takes an origin for a view, and the other keys of shielded clients for a function's."""
+    """Return a subject, and correct its kind: a store counts an origin as a view, and SHIELD_KEYS as a function."""
     if kind == "view" and is_origin(name):
         return Subject(cache, name, "origin")
     if kind == "function" and name == SHIELD_KEYS:
@@ -85,7 +85,7 @@ def _subject(cache: str, name: str, kind: Kind) -> Subject:
 
 
 def is_named(name: str, typed: str) -> bool:
-    """Return whether a user means this function or view. The name of a generic view stands for all its routes."""
+    """Return whether a typed name means this function or view. The name of a generic view matches all its routes."""
     return name == typed or name.startswith(typed + AT_ROUTE)
 
 
@@ -100,7 +100,7 @@ def name_of_source(label: bytes) -> str:
 
 
 def table_of(source: str) -> str | None:
-    """Return the table that a source stands for. It is "" for a source that stands for many, and None for any other."""
+    """Return the table that a source stands for: "" if it stands for many tables, and None if it is not a table."""
     if source in (SCHEMA_SOURCE, f"{TABLE_SOURCE}*"):
         return ""
     if not source.startswith(TABLE_SOURCE):
@@ -113,11 +113,11 @@ def _readable(quoted: bytes) -> str:
 
 
 class Sampled(TypedDict):
-    """What the sampled runs of a function in one worker show. It has names of parameters, and no value or hash."""
+    """Summarizes one worker's sampled runs of a function. It holds parameter names, but no values or hashes."""
 
     runs: int
-    parameters: int  # how many are in the key
-    changing: list[str]  # the parameters of which no value of the earliest runs has come back in the latest
+    parameters: int  # the number of parameters in the key
+    changing: list[str]  # the parameters whose values in the earliest runs never recur in the latest runs
     unique: list[str]  # the parameters of which no value has appeared twice
     objects: list[str]  # the parameters that had a row, a record or a collection, of which only a part may be changing
     earlier: list[int]  # the hits and the runs during the first half of the samples
@@ -144,14 +144,14 @@ class BlamedQuery(TypedDict):
     table: str
     reads: str
     share: float  # its share of all the function's misses
-    cure: str  # in words
+    cure: str  # the text of the fix
 
 
 class RecentFailure(TypedDict):
     """The last failure of a function.
 
-    A throttle's refusal counts only if there is no other failure, because it would hide the one that has blocked the
-    throttle.
+    A throttle's refusal counts only if there is no other failure, because it would hide the failure that has blocked
+    the throttle.
     """
 
     exception: str  # the name of its class
@@ -168,7 +168,7 @@ class _Counted(TypedDict):
     kind: Kind
     function: str  # module.qualname, if it is a function that a worker has called
     requests: int
-    hits: int  # a worker counts those from a store, and the fleet's row adds `waited`
+    hits: int  # a worker counts the hits from a store, and the fleet's row adds `waited`
     waited: int  # the requests that got the result of another caller's run. In a worker's row, see `Usage.waited`
     errors: int  # the requests that raised an exception which is not expected
     failure: RecentFailure | None
@@ -178,8 +178,8 @@ class _Counted(TypedDict):
     entries: int
     bytes: int
     misses: dict[str, int]  # by cause
-    tables: list[str]  # with `tables=True`, those that its own queries have read
-    # If the function follows rows, what it reads of each table: "rows by ..." or "all, because ..."
+    tables: list[str]  # with `tables=True`, the tables that its own queries have read
+    # If the function tracks rows, this says what it reads of each table: "rows by ..." or "all, because ..."
     slices: dict[str, str]
 
 
@@ -188,13 +188,13 @@ class WorkerRow(_Counted):
 
     succeeded_ago_seconds: float | None  # the time since the start of the last run that has not failed
     computed: int  # keys for which a function ran, and lookups that found nothing
-    held: int  # results that a transaction or an outdated argument kept from others
+    held: int  # results that were not shared because of a transaction or an outdated argument
     exempt: int  # misses of our own lookups, and of responses that never asked to be stored
     just_expired: int  # misses less than one ttl after an expiry
     reasons: dict[str, int]  # why other results were not shared: `UNSHARED` in sentences.py
     outdated_by: dict[str, int]  # the dependent results that each inner function or cache has invalidated
     wide_writes: dict[str, int]  # for each of its tables, the commits that have invalidated all rows
-    polled: list[str]  # the tables in `outdated_by` that are polled for the writes of other programs
+    polled: list[str]  # the tables in `outdated_by` that are polled for external writes
     queries: list[tuple[Sequence[str], float]]  # each `QuerySite`, with the estimated number of its runs
     sampled: Sampled | None
     absorbed: int  # runs within the run of a cached caller that has more hits than runs
@@ -205,7 +205,7 @@ class WorkerRow(_Counted):
     fetched: int  # the number of hits from another process that were timed
     fetch_seconds: float  # the time that those hits took
     timed_misses: int  # the number of misses that were timed
-    miss_seconds: float  # the time that those misses took beside their runs
+    miss_seconds: float  # the time that those misses took in addition to their runs
     following_seconds: float  # these three are explained in call_costs.py
     preparing_seconds: float
     deferred_seconds: float
@@ -217,20 +217,20 @@ class Row(_Counted):
 
     has_recovered: bool  # a run has succeeded since `failure`
     saved_seconds: float  # the net gain, which is negative if caching loses time
-    added_seconds: dict[str, float]  # what peerage has added to all "hits" and "misses". The net gain allows for it
+    added_seconds: dict[str, float]  # peerage's overhead in all "hits" and "misses". The net gain includes it
     pays_from: float | None  # the hit rate above which the net gain is positive, if misses were timed
-    loss: str  # if caching has lost time over enough calls, the last sentences of `says`, which say so
-    why: str | None  # the cause that stands out, "absorbed" or "costly"
+    loss: str  # the last sentences of `says` if they report a loss of time, which needs enough calls
+    why: str | None  # the dominant cause of misses, or "absorbed", or "costly"
     unstored: dict[str, int]  # for an origin, the fetches that were not stored, by reason, the commonest first
     uncached: dict[str, int]  # the requests that the cache was not allowed to answer, by reason
     outcomes: dict[str, int]  # for an origin, the requests that were no hits, by outcome
     reasons: dict[str, int]  # the same requests, by reason
     recent: dict[str, dict[str, int]]  # those "outcomes" and "reasons" for the last five minutes
-    kinds: list[KindOfRequest]  # for an origin, those that have trouble
-    hang: Hang | None  # that of the worst of them
+    kinds: list[KindOfRequest]  # for an origin, the kinds of request that fail or hang
+    hang: Hang | None  # the hang of the worst of those kinds
     new_arguments: list[str]  # the parameters that make the keys new
     queries: list[BlamedQuery]
-    says: str  # the verdict and its cure in words
+    says: str  # the text of the verdict and its fix
 
 
 GAIN_COUNTS = (
@@ -345,7 +345,7 @@ def add_row(total: WorkerRow, row: WorkerRow) -> None:
             counts[name] = counts.get(name, 0) + count
     total["tables"] = sorted({*total["tables"], *row.get("tables", ())})
     for table, read in row.get("slices", {}).items():
-        # A worker that reads the whole table decides, because "all" sorts before "rows".
+        # If any worker reads the whole table, its text wins, because "all" sorts before "rows".
         total["slices"][table] = min(read, total["slices"].get(table, read))
     total["queries"] += row.get("queries", ())
     total["polled"] = sorted({*total["polled"], *row.get("polled", ())})
@@ -388,7 +388,7 @@ def merge_failures(failures: Iterable[RecentFailure | None]) -> RecentFailure | 
 
 
 class Costs(NamedTuple):
-    """The mean seconds for one key."""
+    """Holds the mean costs for one key, in seconds."""
 
     run: float  # the function's own work, as without a cache
     key: float
@@ -404,7 +404,7 @@ class Costs(NamedTuple):
         copy = total["copy_seconds"] / timed
         following = total["following_seconds"]
         work = total["seconds"] + total["deferred_seconds"] - total["preparing_seconds"] - following
-        # If no miss was timed, count its packing, which takes about as long as a copy.
+        # If no miss was timed, count its serialization, which takes about as long as a copy.
         if total["timed_misses"]:
             around = total["miss_seconds"] / total["timed_misses"]
         else:

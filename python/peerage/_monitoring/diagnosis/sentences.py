@@ -1,4 +1,4 @@
-"""Says a verdict in plain words: what was observed, and what would help."""
+"""Puts a verdict into plain words: what was observed, and what would help."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def explain(cause: str, total: WorkerRow, sampled: Sampled | None) -> str:
 
 
 def of_absorbed(total: WorkerRow, *, is_cold: bool) -> str:
-    """Return the sentences for a function below a cached caller. `is_cold`: few of its keys have come back so far."""
+    """Return the sentences for a function that a cached caller calls. `is_cold` means that few keys have recurred."""
     return (
         f"It {'seldom' if total['hits'] else 'never'} hits, because it is called by `{total['caller']}`, whose own "
         f"cache answers the repeated calls. {cures.REMOVE_INNER}{f' {COLD}' if is_cold else ''}"
@@ -72,8 +72,8 @@ def _of_new_keys(total: WorkerRow, sampled: Sampled | None) -> str:
     else:
         observed = "kept changing"
     observation = f"The {named} {observed} in {sampled['runs']:,} runs."
-    if not set(sampled["changing"]).isdisjoint(sampled["objects"]):  # to ignore it would mix up different objects
-        if total["tables"]:  # a row with `__cache_key__` would add its table, which is being written
+    if not set(sampled["changing"]).isdisjoint(sampled["objects"]):  # `ignore=` would mix up different objects
+        if total["tables"]:  # a row with `__cache_key__` would add a dependency on its busy table
             cure = f"{cures.PASS_PARTS}. If it is a row, {cures.PASS_ID}."
         else:
             cure = f"{cures.PASS_PARTS}, or {cures.OWN_KEY}. {cures.WRAPPER}"
@@ -82,8 +82,7 @@ def _of_new_keys(total: WorkerRow, sampled: Sampled | None) -> str:
 
 
 def _of_invalidations(total: WorkerRow) -> str:
-    """Name the inner function or the table that has invalidated most results of a dependent one, if that explains its
-    misses, and the cure."""
+    """Name the inner function or table behind most invalidations, if those explain the misses, and give the fix."""
     counts = total["outdated_by"]
     cure = cures.NARROW_TAGS
     if not counts or 2 * sum(counts.values()) < total["misses"]["invalidated"]:
@@ -98,8 +97,8 @@ def _of_invalidations(total: WorkerRow) -> str:
 def _of_longer_ttl(total: WorkerRow) -> str:
     """Estimate what twice the ttl would save, from how many keys returned within one ttl after their expiry.
 
-    If a key is asked for at random, x times in a ttl, that share is 1 - exp(-x). It then runs once in x + 1 requests,
-    and with twice the ttl once in 2x + 1."""
+    If a key is requested at random times, x times per ttl, that share is 1 - exp(-x). The function then runs once in x
+    + 1 requests, and with twice the ttl once in 2x + 1."""
     expired = total["misses"]["expired"]
     returned = min(total["just_expired"] / expired, 0.999999)
     per_ttl = -math.log1p(-returned)

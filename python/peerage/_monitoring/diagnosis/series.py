@@ -1,11 +1,11 @@
 """Turns one worker's rows into the time series `peerage_function_*`, for Prometheus and OpenTelemetry.
 
-A metrics server keeps every series that it has ever seen, and takes a counter that falls for a restart. So the series
-can't follow the rows that are the largest at the moment, as the dashboard does. Instead, the first NAMES_MAX names
-that a worker reports keep their labels until it ends, and all later names are added up under OTHER.
+A metrics server keeps every series that it has ever seen, and reads a falling counter as a restart. So the series can't
+follow the rows that are the largest at the moment, as the dashboard does. Instead, the first NAMES_MAX names that a
+worker reports keep their labels until it ends, and all later names are added up under OTHER.
 
-A rate needs an earlier sample. So all series of a name begin together, at zero if they can: for each cause, and for a
-function or cache that nobody has called yet. Such idle names take only half of the room.
+A rate needs an earlier sample. So all series of a name start together, at zero if possible: there is one for each
+cause, even before the function or cache is first called. Such idle names may take only half of the NAMES_MAX labels.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from . import failures, kinds, origins, traffic
 from .rows import CAUSES, OWN_CACHES, WorkerRow
 
 NAMES_MAX = 200
-KINDS_MAX = 100  # of all origins together
+KINDS_MAX = 100  # the most kinds of request with a label, for all origins together
 OTHER = ("(other)", "(other)")  # the labels `cache` and `function` of all names beyond NAMES_MAX
 
 
@@ -48,9 +48,9 @@ METRICS = {
     "stale_age_seconds": Metric(False, "The age of the oldest stale result that hides failed runs, while there is one"),
 }
 
-_AGES = "stale_age_seconds", "hang_seconds", "failure_age_seconds"  # they have a series only while they apply
+_AGES = "stale_age_seconds", "hang_seconds", "failure_age_seconds"  # these have a series only while they apply
 
-Series = tuple[str, str, str, str, str]  # the fields of a Point, but for its value
+Series = tuple[str, str, str, str, str]  # the fields of a Point, except its value
 
 
 class Point(NamedTuple):
@@ -61,26 +61,26 @@ class Point(NamedTuple):
     function: str
     cause: str
     value: float
-    kind: str = ""  # of an origin's requests
+    kind: str = ""  # the kind of an origin's requests
 
 
 class MetricSeries:
-    """The series of one worker since its start. `read_rows` returns all of its rows, however many they are."""
+    """Holds the series of one worker since its start. `read_rows` returns all of the worker's rows, without a limit."""
 
     def __init__(self, read_rows: Callable[[], list[WorkerRow]]) -> None:
         self._read_rows = read_rows
         self._lock = threading.Lock()  # Prometheus and OpenTelemetry may read at the same time
         self._labelled: set[tuple[str, str]] = set()
-        self._kinds: set[tuple[str, str, str]] = set()  # those that have a label
+        self._kinds: set[tuple[str, str, str]] = set()  # the kinds of request that have a label
         self._values: dict[Series, float] = {}
 
     def read(self) -> list[Point]:
-        """Return the present value of each series. Except for the ages, one that has appeared is always returned."""
+        """Return the current value of each series. Once a series has appeared, it stays, unless it is one of _AGES."""
         rows = self._read_rows()
         with self._lock:
             sums = dict.fromkeys(self._values, 0.0)
             ages: dict[Series, float] = {}
-            # If one reading finds more names than have room, those with the most memory and traffic come first.
+            # If a reading finds more names than there are free labels, those with most memory and traffic come first.
             for row in _by_importance(rows):
                 if _is_idle(row) and len(self._labelled) >= NAMES_MAX // 2:
                     continue
@@ -146,8 +146,8 @@ def _values_of(row: WorkerRow) -> Iterable[tuple[Any, ...]]:
 def _of_origin(row: WorkerRow) -> Iterable[tuple[Any, ...]]:
     """Return (metric, cause, value) for each series that only an origin has.
 
-    A reason's series begins with its first request, because most origins have only one or two of the many reasons.
-    Those of a kind have that too, unless its upstream has only declined it, as it does a model that a visitor invents.
+    A reason's series begins with its first request, because most origins have only one or two of the many reasons. So
+    do the series of a kind, unless the upstream has declined all its requests, as for a model that does not exist.
     """
     requests = row["traffic"]
     outcomes = traffic.count_by(requests, "outcome")
@@ -165,7 +165,7 @@ def _of_origin(row: WorkerRow) -> Iterable[tuple[Any, ...]]:
 
 
 def _ages_of(row: WorkerRow) -> Iterable[tuple[Any, ...]]:
-    """Yield the same for the present troubles of a row."""
+    """Yield (metric, cause, value), with the kind if there is one, for each ongoing failure or hang of a row."""
     if (failure := row["failure"]) and failure["stale_seconds"]:
         yield "stale_age_seconds", failure["exception"], failure["stale_seconds"]
     for each in row["traffic"]:

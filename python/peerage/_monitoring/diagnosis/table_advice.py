@@ -9,8 +9,7 @@ from ..._node.usage import OWN_WRITE
 from .cures import BOUND_RUNS, MOVE_COLUMN, MOVE_WRITE, STOP_FOLLOWING, STOP_POLLING, UNWRAP_ROW
 from .rows import TABLE_SOURCE, WHOLE, BlamedQuery, QuerySite, WorkerRow
 
-# A function with a single key has at most this many `new` misses: the first one, and another if the key's owner
-# changes.
+# A function with a single key has at most this many `new` misses: the first, and one more if the key's owner changes.
 SOLE_KEY_NEW_MAX = 2
 
 OF_ALL_TABLES = (
@@ -46,7 +45,7 @@ OF_FOLLOWED_ROWS = (
 
 
 def of_own_writes(total: WorkerRow, cause: str) -> str | None:
-    """Return the advice for a function whose runs outdate their own results, or None if that is not the cause."""
+    """Return the advice for a function whose runs invalidate their own results, or None if that is not the cause."""
     counts = {
         name.removeprefix(OWN_WRITE): count for name, count in total["reasons"].items() if name.startswith(OWN_WRITE)
     }
@@ -70,7 +69,7 @@ def cure_for(site: QuerySite, total: WorkerRow) -> str:
 
 
 def _is_written_widely(total: WorkerRow, table: str) -> bool:
-    """Return whether writes of all rows can explain most of a table's invalidations. Each ends one result per key."""
+    """Return whether table-wide writes can explain most of a table's invalidations. Each costs one result per key."""
     most = total["wide_writes"].get(table, 0) * max(total["misses"]["new"], 1)
     return 2 * most > min(total["outdated_by"].get(TABLE_SOURCE + table, 0), total["misses"]["invalidated"])
 

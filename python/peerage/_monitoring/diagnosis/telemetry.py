@@ -1,4 +1,4 @@
-"""Gives OpenTelemetry a node's statistics as `peerage.*`, and the series of its functions as `peerage.function.*`."""
+"""Exports a node's statistics to OpenTelemetry as `peerage.*`, and its functions' series as `peerage.function.*`."""
 
 from __future__ import annotations
 
@@ -42,16 +42,16 @@ def export(api: Any, source: SeriesSource, native: _native.Node) -> None:
 
 def _observe_statistic(api: Any, name: str, _options: object) -> list[Any]:
     found: dict[str, float] = defaultdict(float)
-    for native in list(_sources.values()):  # with the layer off, none has an address
+    for native in list(_sources.values()):  # with the peer layer off, no node has an address
         found[native.address()] += native.stats()[name]
     return [api.Observation(value, {"peerage.address": address}) for address, value in found.items()]
 
 
 class _Collected:
-    """Holds one reading of all nodes for all metrics of a collection, because a reading goes through every function."""
+    """Shares one reading of all nodes among all metrics of a collection, because a reading visits every function."""
 
     def __init__(self, api: Any, metrics: dict[str, str]) -> None:
-        """Begin without a reading. `metrics` has the name of each metric's third label."""
+        """Start without a reading. `metrics` maps each metric to the name of its third label."""
         self._api = api
         self._metrics = metrics
         self._unread: dict[str, dict[tuple[str, ...], float]] = {}

@@ -5,11 +5,11 @@ So, as for functions (series.py), the first NAMES_MAX names that a worker report
 ends. All later names are added up under OTHER.
 
 The engine forgets the counts of a name that was not used lately, but a counter must not fall. So the labelled counters
-grow by their differences, and OTHER gets what they lack of the worker's totals.
+grow by the difference between readings, and OTHER gets the remainder of the worker's totals.
 
 A shielded client has a throttle for each model and each set of credentials, and these take none of those labels. Up to
-MODELS_MAX models get their own, if they are blocked or a pattern names them. Further blocked models and paused
-credentials share one label for each declared throttle. One that was never blocked has no label.
+MODELS_MAX models get their own label, if they are blocked or a pattern names them. Further blocked models and paused
+credentials share one label for each declared throttle. The remaining ones, if never blocked, get none.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ QUESTION = "throttle_series"
 NAMES_MAX = 200
 MODELS_MAX = 50
 OTHER = "(other)"
-SHARED = "#*"  # follows the name of a shielded client's throttle in the label that its parts share
+SHARED = "#*"  # this suffix, after a shielded client's throttle name, makes the label that its parts share
 
 # The kind and meaning of each metric `peerage_throttle_*`, by its field in a worker's report.
 METRICS = {
@@ -63,7 +63,7 @@ class _Counters:
 
 
 class ThrottleSeries:
-    """The series of one worker since its start, from its statistics and its reports on throttles."""
+    """Builds one worker's series since its start, from its statistics and its reports on throttles."""
 
     def __init__(self, read_stats: Callable[[], Report], read_reports: Callable[[], Sequence[Report]]) -> None:
         self._read_stats = read_stats
@@ -132,7 +132,7 @@ class ThrottleSeries:
             return max(int(stats[f"throttles_{field}"] - sum(row[field] for row in labelled)), 0)
 
         self._other_counts = {field: max(count, rest(field)) for field, count in self._other_counts.items()}
-        callers = {field: rest(field) for field in ("running", "waiting")}  # also of names that have no report
+        callers = {field: rest(field) for field in ("running", "waiting")}  # includes names that have no report
         return {"name": OTHER, **_gauges(others), **callers, **self._other_counts}
 
 

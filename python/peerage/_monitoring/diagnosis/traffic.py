@@ -1,7 +1,7 @@
 """Reports the requests of this process to one origin (native/core/http/counts.h), and adds up those of a fleet.
 
 A request has one outcome. Unless it is a hit, it also has one reason: the `detail` of its `Cache-Status`, or one of
-those in origins.py. A fetch that was sent counts as a function's run does. kinds.py judges the origin's health.
+those in origins.py. A fetch that was sent counts like a run of a function. kinds.py judges the origin's health.
 """
 
 from __future__ import annotations
@@ -19,16 +19,16 @@ if TYPE_CHECKING:
     from ..._keys.keys import Names
     from ..._native import Counts
 
-DETAIL = "detail: "  # begins the note of a response that was not stored
+DETAIL = "detail: "  # the prefix of the note for a response that was not stored
 
-# The outcomes of the requests that are no hits.
-ANSWERED = "answered"  # by the upstream, without a failure
+# These are the outcomes of requests that are not hits.
+ANSWERED = "answered"  # the upstream has answered without a failure
 FAILED = "failed"
 HIDDEN = "stale"  # a stale response has hidden a failure or a refusal
-REFUSED = "refused"  # peerage has not sent it
-CANCELLED = "cancelled"  # its caller has left
+REFUSED = "refused"  # peerage has not sent the request
+CANCELLED = "cancelled"  # the caller has given up
 OUTCOMES = ANSWERED, FAILED, HIDDEN, REFUSED, CANCELLED
-_FIRST_OUTCOME = 3  # the number of the first of them in `enum http_outcome`
+_FIRST_OUTCOME = 3  # the value of ANSWERED in `enum http_outcome`
 
 
 class Requests(NamedTuple):
@@ -37,18 +37,18 @@ class Requests(NamedTuple):
     outcome: str
     reason: str
     total: int
-    recent: int  # how many of them are in the steps that the dashboard shows
+    recent: int  # how many of them fall into the time steps that the dashboard shows
     ago_seconds: float  # the time since the last one
 
 
 class TrafficRow(TypedDict):
     """What one worker knows about one kind of request to an origin. The first row has the counts of all kinds.
 
-    It has further fields, which go from one engine to another (native/binding/http_health.c)."""
+    The row has further fields, which only the engines read and write (native/binding/http_health.c)."""
 
     requests: list[Requests]
     broken: int  # the streams that have broken off after their request was counted
-    passed: tuple[int, int, float]  # the number, failures and seconds of the fetches that were not for the cache
+    passed: tuple[int, int, float]  # the count, failures and seconds of the fetches that bypassed the cache
     doubts: list[tuple[int, int, str]]  # see `Patterns.doubts` in http/_options/ttl_patterns.py
     kind: str  # the name of a model or a method
     is_model: bool
@@ -56,7 +56,7 @@ class TrafficRow(TypedDict):
 
 
 FATES = "good", "declined", "rejected", "failed"  # the fields that count a kind's fetches, by `enum http_fate`
-# The fields that a row may lack: those that only the first has, and those that the previous release has not.
+# A row may lack these fields: some are only in the first row, and the previous release does not send the others.
 DEFAULTS: Any = {"requests": (), "broken": 0, "passed": (0, 0, 0), "doubts": (), "kind": ""}
 DEFAULTS |= dict.fromkeys(("is_model", "is_stream", *FATES), 0)
 
@@ -82,7 +82,7 @@ class Reading(NamedTuple):
 
 
 class Traffic(Usage):
-    """The usage of an origin. The engine counts, and `totals` copies its counts into the fields."""
+    """Holds the usage of an origin. The engine does the counting, and `totals` copies its counts into the fields."""
 
     __slots__ = ("_counts", "_stepped", "_steps", "doubters")
 
@@ -98,7 +98,7 @@ class Traffic(Usage):
         self.notes = {}
         self.last_failure = self.last_fault = self.last_refusal = None
         self._stepped: Counter[tuple[int, str]] = Counter()  # the requests that earlier steps have counted
-        self._steps: deque[tuple[int, Counter[tuple[int, str]]]] = deque()  # the number and the requests of each
+        self._steps: deque[tuple[int, Counter[tuple[int, str]]]] = deque()  # each step's number and requests
 
     def read(self) -> Reading:
         return Reading._make(self._counts.totals())
@@ -131,7 +131,7 @@ class Traffic(Usage):
         return [now - age_s for age_s in self._counts.open_ages()]
 
     def end_step(self, number: int, kept: int) -> None:
-        """End a time step, which gets the requests since the last one. Keep only the last `kept` steps."""
+        """End a time step, and assign to it the requests since the previous step. Keep only the last `kept` steps."""
         counted = Counter({(outcome, reason): total for outcome, reason, total, _ in self._counts.tallies()})
         if new := counted - self._stepped:
             self._steps.append((number, new))
@@ -140,7 +140,7 @@ class Traffic(Usage):
             self._steps.popleft()
 
     def describe(self) -> list[TrafficRow]:
-        """Return a row for each kind of request. The previous release takes those for the rows of several workers."""
+        """Return a row for each kind of request. The previous release reads them as the rows of several workers."""
         recent: Counter[tuple[int, str]] = Counter()
         for _, of_step in list(self._steps):
             recent.update(of_step)

@@ -1,4 +1,4 @@
-"""Decides that a function or view stores results which nobody hits. No other module makes that decision.
+"""Decides that a function or view stores results that never get a hit. No other module makes that decision.
 
 The rule is a streak of misses without a hit. How long it must be depends on what is known:
 
@@ -29,9 +29,9 @@ if TYPE_CHECKING:
     from .inquiry import AnsweringNode
 
 STREAK = 16
-VARIANTS_MAX = 20  # of one record or row. A few are normal, because each edit makes one
+VARIANTS_MAX = 20  # the limit for one record or row. A few variants are normal, because each edit makes one
 UNHIT_RUNS = 1024
-PLACES_MAX = 1024  # the streaks that are counted at the same time, of each kind
+PLACES_MAX = 1024  # the most streaks of each kind that are counted at the same time
 WITHOUT_VERDICT = (
     "If an argument differs for each call but does not change the result, name it in ignore=. "
     "Otherwise check vary= and ttl="
@@ -39,7 +39,7 @@ WITHOUT_VERDICT = (
 
 
 class Detector:
-    """Counts the streaks of one node. It takes no lock, so a count may be lost when two threads meet."""
+    """Counts one node's streaks of misses. It takes no lock, so concurrent threads may lose a count."""
 
     def __init__(self, node: AnsweringNode) -> None:
         self._node = node
@@ -47,7 +47,7 @@ class Detector:
 
     def reset(self) -> None:
         """Forget all streaks, as after a fork."""
-        # Each table has the length of a streak and its latest variant. Records would crowd the pages out of one table.
+        # Both tables hold a streak's length and its latest variant. In a shared table, records would evict the pages.
         self._streaks: dict[Hashable, tuple[int, int | None]] = BoundedDict(PLACES_MAX)
         self._variants: dict[Hashable, tuple[int, int | None]] = BoundedDict(PLACES_MAX)
         self._copies: weakref.WeakValueDictionary[str, Usage] = weakref.WeakValueDictionary()
@@ -72,7 +72,7 @@ class Detector:
         """Count a newly decorated function that has keys of its own, and report a streak of such copies."""
         name = usage.label
         earlier, self._copies[name] = self._copies.get(name), usage
-        if earlier is None:  # it is collected already
+        if earlier is None:  # there is no earlier copy, or it was garbage-collected
             return
         if not earlier.runs or earlier.totals().hits:
             self.note_hit(name)
@@ -83,7 +83,7 @@ class Detector:
             )
 
     def check_runs(self, usage: Usage, runs: int) -> None:
-        """Ask the fleet about a function without a hit, once it has UNHIT_RUNS if all workers run it as often."""
+        """Ask the fleet about a function without hits, once its runs here times the workers reach UNHIT_RUNS."""
         if (
             usage.is_reported
             or usage.totals().hits
@@ -101,7 +101,7 @@ class Detector:
     def _report_verdict(self, usage: Usage, runs: int) -> None:
         """Log the fleet's verdict if no worker has had a hit."""
         subject = Subject.of(usage.tally)
-        with contextlib.suppress(Error, OSError):  # without a free descriptor for the import, a later run asks again
+        with contextlib.suppress(Error, OSError):  # if the import lacks a file descriptor, a later run asks again
             with delaying_forks():
                 from . import inquiry  # few processes need the verdicts
 

@@ -11,21 +11,21 @@ from collections.abc import Container
 
 @dataclasses.dataclass
 class NamedUpstream:
-    """One open call of `upstream`. `origin` may have a wildcard, as in "https://*.example.com"."""
+    """Describes one active call of `upstream`. `origin` may have a wildcard, as in "https://*.example.com"."""
 
     origin: str
     cache: str
     # The throttle's name, if the caller has passed one; others are named after their origin.
     throttle: str | None = None
-    quotas: dict[str, str] = dataclasses.field(default_factory=dict)  # by pattern; its own is under ""
-    is_called: bool = False  # a request of this process has gone to it, or was answered for it
+    quotas: dict[str, str] = dataclasses.field(default_factory=dict)  # by pattern; "" is the origin's own quota
+    is_called: bool = False  # this process has made a request to the origin, or served one from the cache
 
 
 named: dict[str, NamedUpstream] = {}  # by origin
 
 
 def naming(origin: str, names: Container[str]) -> str | None:
-    """Return the name that covers an origin: its own, or else the longest one with a wildcard."""
+    """Return the name that covers an origin: the exact name, or else the longest matching wildcard name."""
     scheme, _, rest = origin.partition("://")
     labels = rest.split(".")
     wildcards = (f"{scheme}://*.{'.'.join(labels[at:])}" for at in range(1, len(labels)))

@@ -1,7 +1,8 @@
 """Adds up the rows of all workers, and finds the verdict on each function, view and cache.
 
-Owners count the causes, and callers the hits. The two may cover different times and workers: a recycled worker takes
-its counts along. So a verdict needs enough misses on both sides, and takes the hit rate from the callers alone.
+Key owners count the causes of misses, and callers count the hits. The two may cover different times and workers: a
+recycled worker's counts are lost. So a verdict needs enough misses on both sides, and takes the hit rate only from the
+callers.
 """
 
 from __future__ import annotations
@@ -30,11 +31,11 @@ NEW_MISSES_MIN = 100  # new keys need more misses, because after a start every k
 MOSTLY = 0.9  # each key is new once, so a smaller share of new keys proves nothing
 RISING = 1.3  # while a cache warms up, its hits per run grow by more than this factor
 COSTLY_HITS_MIN = 20
-COSTLY_FACTOR = 1.25  # a request is costly only if it takes this many times a run, plus COSTLY_S
+COSTLY_FACTOR = 1.25  # a hit is costly only if it takes longer than this multiple of a run, plus COSTLY_S
 COSTLY_S = 10e-6
 ROWS_MAX = 400
 
-CURED_BY_CALLER = "new", "expired", "invalidated"  # the causes that are no fault below a cached caller
+CURED_BY_CALLER = "new", "expired", "invalidated"  # these causes are harmless in a function that a cached caller calls
 
 _Count = TypeVar("_Count", int, float)
 
@@ -54,9 +55,9 @@ def merge(workers: Iterable[Iterable[WorkerRow]]) -> list[Row]:
 
 
 def bounded_waits(waited: _Count, unanswered: _Count) -> _Count:
-    """Keep a sum of `Usage.waited` between 0 and the requests that no store has answered.
+    """Clamp a sum of `Usage.waited` between 0 and the number of requests that no store has answered.
 
-    It can leave that range if it lacks one of the workers that call or run a function with `at_owner`."""
+    The sum can leave that range if it lacks one of the workers that call or run a function with `at_owner`."""
     return max(min(waited, unanswered), 0)
 
 
@@ -80,7 +81,7 @@ def _judge(subject: Subject, rows: list[WorkerRow]) -> Row:
     is_judged = subject != OTHER and not subject.cache.startswith(OWN_CACHES)
     if subject.kind == "origin":
         why, says = _find_verdict_of_origin(total)
-        is_judged = False  # the rest is about decorators and queries
+        is_judged = False  # the checks below apply only to decorators and queries
     elif is_judged:
         why, says = _find_verdict(total, sampled)
     else:
@@ -190,10 +191,10 @@ def _is_costly(total: WorkerRow) -> bool:
 
 
 def _leave_out_exempt(total: WorkerRow) -> None:
-    """Remove the misses that are not the application's: of routes that are not cached, and of our own lookups."""
+    """Remove the misses that the application did not cause: those of uncached routes, and of our own lookups."""
     misses = total["misses"]
     exempt = total["exempt"]
-    if exempt:  # owners that are gone or don't count have left out the same share of these misses as of the others
+    if exempt:  # scale down, since absent or non-counting owners have dropped the same share of all kinds of misses
         exempt = min(exempt, round(sum(misses.values()) * exempt / (exempt + total["computed"])))
     if total["kind"] == "cache" and not total["requests"]:
         misses.update(dict.fromkeys(CAUSES, 0))
@@ -204,7 +205,7 @@ def _leave_out_exempt(total: WorkerRow) -> None:
 
 
 def _agreed(workers: list[Sampled]) -> Sampled | None:
-    """Return the samples of all workers as one. An argument is named only if every worker names it."""
+    """Merge the samples of all workers. An argument is named only if every worker names it."""
 
     def in_all(field: Literal["changing", "unique"]) -> list[str]:
         return [name for name in workers[0][field] if all(name in sampled[field] for sampled in workers)]
@@ -230,7 +231,7 @@ def _find_cause(total: WorkerRow, sampled: Sampled | None) -> str | None:
     misses = total["misses"]
     hits = total["hits"]
     counted = sum(misses.values())
-    # A caller that waits for another's run, or gets a remembered exception, has no hit and costs no run.
+    # A caller that waits for another's run, or gets a cached exception, has no hit and costs no run.
     missed = min(total["requests"] - hits, total["computed"])
     if not counted or _is_good(hits, missed):
         return None
@@ -253,7 +254,7 @@ def _is_good(hits: float, missed: float) -> bool:
 
 
 def _has_moving_argument(sampled: Sampled | None) -> bool:
-    """Return whether one argument moves on while others repeat, as a rounded time does.
+    """Return whether one argument keeps changing while others repeat, as a rounded time does.
 
     The ids of a cache that is warming up look the same, but its hit rate rises."""
     if sampled is None or not 0 < len(sampled["changing"]) < sampled["parameters"]:
