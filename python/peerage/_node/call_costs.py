@@ -1,10 +1,10 @@
-"""Measures the time that peerage adds to the calls which are no local hits, for the net gain of caching.
+"""Measures the time that peerage adds to calls that are not local hits, in order to compute the net gain of caching.
 
     |------------------------------ a miss ------------------------------|
     | ask the owner |------------- the run -------------| pack and store |
                        |following|      |preparing|        |deferred|
 
-A few calls are timed as a whole, and their runs are subtracted. The three parts below are counted in every call.
+A few calls are timed as a whole, minus their runs. The three parts in the last row are measured in every call.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from time import perf_counter
 
 from .._base.greenlets import restore
 
-KEPT = 32  # so many calls are timed at first, and so many of the latest timings are kept
-TIME_EVERY = 61  # a prime, so that the timed calls don't fall in step with a pattern of the application
+KEPT = 32  # this many calls are timed at first, and this many of the latest timings are kept
+TIME_EVERY = 61  # a prime, so that the timed calls don't align with a periodic pattern of the application
 TIMINGS_MIN = 5  # the first call may import modules, start the node and dial other workers
 # The time of a run includes about this much for reading the clock and for the cold caches of the CPU. The first runs
 # also find the interpreter cold. Without this allowance, a function that does nothing would seem to be worth caching.
@@ -29,17 +29,17 @@ timed_call: ContextVar[TimedCall | None] = ContextVar("peerage.timed_call", defa
 
 
 class CallCosts:
-    """Holds the timings of one function or view. It takes no lock, so one may be lost when two threads meet."""
+    """Holds the timings of one function or view. It takes no lock, so concurrent threads may lose a timing."""
 
-    following = 0.0  # the seconds within runs in which peerage has followed their queries
-    preparing = 0.0  # those in which it has worked for the whole process, as by reading a catalog
-    deferred = 0.0  # the seconds of the lazy queries that ran only when their results were packed
+    following = 0.0  # the seconds within runs that peerage spent on tracking their queries
+    preparing = 0.0  # the seconds within runs that it spent on process-wide work, such as reading a catalog
+    deferred = 0.0  # the seconds of the lazy queries that ran only when their results were serialized
     misses: tuple[Timing, ...] = ()
-    fetches: tuple[Timing, ...] = ()  # of results from another worker or Redis
+    fetches: tuple[Timing, ...] = ()  # the timings of hits from another worker or Redis
     _calls = 0
 
     def time_call(self) -> TimedCall | None:
-        """Count a call, and begin to time it if that is due. The caller must then `end` it."""
+        """Count a call, and start timing it if it is sampled. The caller must then `end` the returned object."""
         calls = self._calls + 1
         self._calls = calls
         if calls % TIME_EVERY and calls > KEPT:
@@ -53,11 +53,11 @@ class CallCosts:
             self.fetches = timing, *self.fetches[: KEPT - 1]
 
     def not_of_function(self, runs: int) -> float:
-        """Return the seconds within so many runs that are neither the function's work nor a cost of caching it."""
+        """Return the seconds within `runs` runs that are neither the function's work nor a cost of caching it."""
         return self.preparing + runs * CLOCK_S + min(runs, COLD_RUNS) * COLD_S
 
     def add_deferred(self, seconds: float) -> None:
-        """Count a part of the packing as the function's own work."""
+        """Count a part of the serialization as the function's own work."""
         self.deferred += seconds
         if (call := timed_call.get()) is not None:
             call.note_work(self, seconds)
@@ -74,7 +74,7 @@ class TimedCall:
         self._has_ended = False
 
     def note_work(self, costs: CallCosts, seconds: float) -> None:
-        """Note that a function has worked until now. That includes the runs of its recursive calls."""
+        """Record that a function has worked for `seconds` until now, including the runs of its recursive calls."""
         if costs is self._costs and not self._has_ended:
             now = perf_counter()
             while self._work and self._work[-1][0] - self._work[-1][1] / 2 > now - seconds:
@@ -91,7 +91,7 @@ class TimedCall:
 
 
 def median(timings: tuple[Timing, ...]) -> float | None:
-    """Return the seconds of the middle key, or None if too few calls were timed."""
+    """Return the median seconds per key, or None if too few calls were timed."""
     keys_left = sum(keys for _, keys in timings) / 2
     if len(timings) >= TIMINGS_MIN:
         for seconds, keys in sorted(timings):

@@ -1,4 +1,4 @@
-"""Declares what a node asks of features (`_base/seam.py`). The body of each method is its default.
+"""Declares a node's seams (extension points, see `_base/seam.py`). The body of each method is its default.
 
 `Node` reads all three seams when it is made, so a miss imports nothing for them.
 """
@@ -21,18 +21,18 @@ if TYPE_CHECKING:
 
 
 class Jobs(Protocol):
-    """Gives work outside of requests what a framework gives each request, such as working database connections."""
+    """Gives background jobs what a framework gives each request, such as working database connections."""
 
     def may_have_connections(self) -> bool:
         """Return whether a job may need `connections` or `async_connections`. If not, it can skip them."""
         return False
 
     def connections(self, keeps: bool) -> contextlib.AbstractContextManager[None]:
-        """Surround a job on a thread of peerage. With `keeps`, a working connection may stay open for the next job."""
+        """Wrap a job on one of peerage's threads. With `keeps`, a working connection may stay open for the next job."""
         return contextlib.nullcontext()
 
     def async_connections(self, sets_tenant: bool = False) -> contextlib.AbstractAsyncContextManager[None]:
-        """Surround a job that is a task. With `sets_tenant`, it shares no connection with a request."""
+        """Wrap a job that is an asyncio task. With `sets_tenant`, it shares no connection with a request."""
         return contextlib.nullcontext()
 
     def check_connections(self) -> None:
@@ -40,21 +40,19 @@ class Jobs(Protocol):
         return
 
     def is_in_test_case(self) -> bool:
-        """Return whether a test has put a transaction around this thread, whose rows no other thread sees."""
+        """Return whether this thread is inside a test's transaction, whose rows no other thread sees."""
         return False
 
     def sparing_test_case(self) -> contextlib.AbstractContextManager[None]:
-        """Keep a job on the thread of such a test from closing the test's connections."""
+        """Keep a job that runs inside a test's transaction from closing the test's connections."""
         return contextlib.nullcontext()
 
 
 class Frameworks(Protocol):
     """Knows where web frameworks keep an application's parts."""
 
-    template_suffixes: tuple[
-        str, ...
-    ] = ()  # of the files that count in the digest of the sources, beside the usual ones
-    template_folders: tuple[str, ...] = ()  # any file in them counts
+    template_suffixes: tuple[str, ...] = ()  # files with these further suffixes count in the digest of the sources
+    template_folders: tuple[str, ...] = ()  # every file in these folders counts in that digest
 
     def project_modules(self) -> Iterable[str]:
         """Return the names of modules that show where the framework's project is, the best first."""
@@ -70,7 +68,7 @@ class Frameworks(Protocol):
 
 
 class Recorder(Protocol):
-    """Keeps the figures of one node."""
+    """Records the statistics of one node."""
 
     uncached: Uncached
 
@@ -83,7 +81,7 @@ class Recorder(Protocol):
         self.uncached.reset()
 
     def begin(self, node: Node) -> None:
-        """Hear that the node has started."""
+        """Handle the start of the node."""
         return
 
     def tick(self) -> None:
@@ -107,7 +105,7 @@ class Observer(Protocol):
     """Samples the runs of one function."""
 
     def note_miss(self, call: Call) -> None:
-        """Note a call whose function has run because no result was there."""
+        """Note a call whose function has run because no result was cached."""
         return
 
     def count_run(self) -> bool:
@@ -127,11 +125,11 @@ class Monitor(Protocol):
         return _LogOnly(native)
 
     def observer(self, node: Node, usage: Usage, timings: Timings, parameters: Sequence[str]) -> Observer:
-        """Return the observer for a new function. `parameters` are those in its keys, in their order there."""
+        """Return the observer for a new function. `parameters` names the parameters in its keys, in key order."""
         return _NoObserver()
 
     def note_copy(self, node: Node, usage: Usage) -> None:
-        """Note a newly decorated function that has keys of its own. It may be one of many, made for a request each."""
+        """Note a newly decorated function that has keys of its own. Each request may be creating such a copy."""
         return
 
     def note_if_stale(self, native: _native.Node, usage: Usage, key: bytes, negative_ms: int) -> None:
@@ -139,7 +137,7 @@ class Monitor(Protocol):
         return
 
     def answer(self, node: Node, question: str) -> bytes | None:
-        """Answer another worker (STATS in docs/dev/PROTOCOL.md), or return None if the question is unknown."""
+        """Answer another worker (STATS in docs/dev/PROTOCOL.md), or return None if the request is unknown."""
         return None
 
 

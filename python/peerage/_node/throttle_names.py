@@ -1,4 +1,4 @@
-"""Writes and reads the names of the throttles that shielded clients derive from a declared one.
+"""Builds and parses the names of the throttles that shielded HTTP clients derive from a declared throttle.
 
     https://api.example                         the declared throttle
     https://api.example#path /files/*           a pattern of paths
@@ -8,8 +8,8 @@
     ...#credentials-0123456789ab#route-ba9876543210     their pause for one route, which counts towards widening
     ...#credentials-0123456789ab#bucket-ba9876543210    their pause in a bucket that the upstream has named
 
-The name carries these facts, because only it reaches every worker and outlasts them all. The engine reads the marks of
-models and credentials too (native/core/throttle/gates.h).
+The name carries these facts, because only the name reaches every worker and outlasts them. The engine reads the marks
+of models and credentials too (native/core/throttle/gates.h).
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ OTHERS_MARK = "#others"
 CREDENTIALS_MARK = "#credentials-"
 ROUTE_MARK = "#route-"
 BUCKET_MARK = "#bucket-"
-CORE_BUCKET = "core"  # it stands in place of a route's digest
+CORE_BUCKET = "core"  # takes the place of a route's digest
 
 _PART_BYTES_MAX = NAME_BYTES_MAX - len(CREDENTIALS_MARK) - DIGEST_CHARS
 _PLAIN_MODEL = re.compile(r"[\w.:/@+=\[\]-]+", re.ASCII)
@@ -41,13 +41,13 @@ _NAME = re.compile(
 
 
 class Facts(NamedTuple):
-    """What a name says. A declared throttle has only the first field."""
+    """Holds the parts of a parsed name. A declared throttle has only the first field."""
 
     declared: str
     path_pattern: str | None = None
     model: str | None = None
     credentials: str | None = None  # the digest of the credentials
-    scope: str | None = None  # the mark and digest of a route or bucket, unless all their requests are paused
+    scope: str | None = None  # the marker and digest of a route or bucket; None if the pause covers all requests
 
 
 def facts_of(name: str) -> Facts:
@@ -56,7 +56,7 @@ def facts_of(name: str) -> Facts:
 
 
 def parent_of(name: str) -> str | None:
-    """Return the throttle that has given this name to one set of its credentials, or None for any other name."""
+    """Return the parent throttle if this is the name of one set of credentials, or else None."""
     return name.rpartition(CREDENTIALS_MARK)[0] if facts_of(name).credentials else None
 
 
@@ -74,7 +74,7 @@ def of_part(declared: str, path_pattern: str | None, model: str | None) -> str:
 
 
 def shown_model(model: str) -> str:
-    """Return the name under which a model is shown. A visitor may have chosen it, so an unusual one is a digest."""
+    """Return the name under which a model is shown. A visitor may have chosen it, so an unusual name is hashed."""
     return _abridged(model, MODEL_BYTES_MAX) if _PLAIN_MODEL.fullmatch(model) else _digest(model)
 
 
@@ -87,13 +87,13 @@ def of_credentials(name: str, digest: bytes) -> str:
 
 
 def of_scope(credentials_name: str, mark: str, digest: str) -> str:
-    """Return the name for one route or bucket of these credentials. If that is too long, all routes share theirs."""
+    """Return the name for one route or bucket of these credentials, or the credentials' name if that is too long."""
     name = credentials_name + mark + digest[:DIGEST_CHARS]
     return name if shortened(name) == name else credentials_name
 
 
 def prefixes_below(name: str) -> list[str]:
-    """Return the beginnings of all names that shielded clients derive from this one."""
+    """Return the prefixes of all names that shielded clients derive from this one."""
     marked = [name + mark for mark in (PATH_MARK, MODEL_MARK, ROUTE_MARK, BUCKET_MARK)]
     return [*marked, of_others(name), of_credentials(name, b"")]
 

@@ -1,4 +1,4 @@
-"""Keeps how long the keys and copies of a function's latest timed calls took.
+"""Records how long a function's latest timed calls took to build keys and to copy results.
 
 The binding times what it does itself (native/binding/timings.h). Python times the rest: a list of ids, and a hit that
 needs a session or an awaited `vary`. The binding's methods are called through its class, because an attribute of the
@@ -15,7 +15,7 @@ TIMINGS_KEPT = 32
 
 
 class Timings:
-    """The seconds for one key. Python's part of a call is timed while `hits_left` is not 0."""
+    """Holds timings in seconds per key. Python's part of a call is timed while `hits_left` is not 0."""
 
     def __init__(self, function: object) -> None:
         self.hits_left = 0
@@ -26,7 +26,7 @@ class Timings:
         self._copies: deque[float] = deque(maxlen=TIMINGS_KEPT)
 
     def time_hits(self, count: int) -> None:
-        """Time the calls until so many have had a hit."""
+        """Time the next calls until `count` of them have had a hit."""
         self.hits_left = max(self.hits_left, count)
         if self._native is not None:
             CachedFunction.time_hits(self._native, count)
@@ -43,7 +43,7 @@ class Timings:
             self.hits_left = max(self.hits_left - 1, 0)
 
     def read(self) -> tuple[list[float], list[float]]:
-        """Return the seconds of keys, and those of copies."""
+        """Return the timings of building keys and the timings of copying results, in seconds."""
         if self._native is not None:
             keys, copies = CachedFunction.timings(self._native)
         else:

@@ -1,4 +1,4 @@
-"""Starts the nodes of a server's worker once it serves, without a hook or a request. On a quiet site, schedules would
+"""Starts the nodes of a server's worker once it serves, without a hook or a request. On an idle site, schedules would
 otherwise not run, one worker would hold the only replica of everything, and a command would find no worker at all."""
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class Startable(Protocol):
 class Autostart:
     """Waits in a thread until this process serves, and then starts its nodes.
 
-    Call `cancel` before the process closes its nodes: a later start would claim snapshots and die with them."""
+    Call `cancel` before the process closes its nodes. A later start would claim snapshots, and lose them at exit."""
 
     def __init__(
         self, nodes: Callable[[], list[Startable]], close: Callable[[], None], aclose: Callable[[], Awaitable[None]]
@@ -62,12 +62,12 @@ class Autostart:
         self._pid = 0  # the process that has planned the start
         self._watcher: object = None  # a thread ends when this is no longer its token
         self._is_joining = False
-        self._is_late = False  # the start was planned in a worker that took requests already
+        self._is_late = False  # the start was planned in a worker that was already taking requests
         self._lock = threading.Lock()
         os.register_at_fork(after_in_child=self._inherit)
 
     def plan(self, has_jobs: bool) -> None:
-        """Plan the start, because a node has got a reason to run. A master passes the plan on to its workers."""
+        """Plan the start, because a node has work to do. A master passes the plan on to its workers."""
         if has_jobs:
             _exits.expect_jobs()
         server = embedding_server()
@@ -102,12 +102,12 @@ class Autostart:
 
     def _begin(self) -> None:
         if not self._is_joining:
-            self._lock = threading.Lock()  # a new lock is gevent's, if that has patched the process
+            self._lock = threading.Lock()  # a new lock is a gevent lock if gevent has patched the process
         token = object()
         self._watcher = token
         atexit.unregister(self.cancel)
         atexit.register(self.cancel)
-        with contextlib.suppress(RuntimeError):  # no more threads; the first lookup still starts the node
+        with contextlib.suppress(RuntimeError):  # no thread can be started; the first lookup starts the node
             # A threading.Thread would raise at its end if gevent patched the process meanwhile.
             _thread.start_new_thread(self._watch, (token, time.sleep, greenlets.are_used()))
 
@@ -157,12 +157,12 @@ class Autostart:
 
 
 def _is_before_server() -> bool:
-    """Return whether an embedded Python still runs its `sitecustomize`. uWSGI may fork before we know it as such."""
+    """Return whether an embedded Python is still in `sitecustomize`. uWSGI may fork before it can be recognized."""
     return not sys.orig_argv and getattr(getattr(sys.modules.get("site"), "__spec__", None), "_initializing", False)
 
 
 def _say_is_worker(master_pid: int) -> None:
-    """Show that this process is a worker, so that a leaving worker waits for it and hands its entries over."""
+    """Announce that this process is a worker, so that a leaving worker waits for it and hands its entries over."""
     from ._masters import identity, vouch_for
 
     with contextlib.suppress(OSError):

@@ -15,7 +15,7 @@ RUNNERS = {*ASYNC_SERVERS, "asyncio", "uvloop", "taskgroup"}  # packages that ru
 
 
 def running_loops() -> set[asyncio.AbstractEventLoop]:
-    """Return the running event loops of all threads. uvloop has no frames, so they are found in local variables."""
+    """Return the running event loops of all threads. uvloop has no frames, so local variables are searched."""
     loops = {asyncio._get_running_loop()}
     search(
         lambda stack: loops.update(

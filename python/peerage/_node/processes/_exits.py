@@ -1,7 +1,7 @@
-"""Ties the end of a node to the end of its worker.
+"""Makes a worker close its nodes when it exits.
 
-Some servers end a worker gracefully, yet without running `atexit`. Its node would seem to have crashed. The adapters
-in `_servers` know what each server needs.
+Some servers shut a worker down gracefully, yet without running `atexit`. The worker's node would seem to have crashed.
+The adapters in `_servers` know what each server needs.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ def before_loop_stops(end: Callable[[], Any]) -> None:
 
 
 def why_loop_stops_abruptly() -> str | None:
-    """Return why this process's server gives its event loop no time at a stop, and the remedy, or None."""
+    """Return why this process's server stops its event loop without warning, with the fix, or else None."""
     frames = server_frames()
     return next(filter(None, (server.why_loop_stops_abruptly(frames) for server in checked_servers(frames))), None)
 

@@ -1,7 +1,7 @@
-"""Tells from when this process's modules are, although peerage may have been imported long after them.
+"""Estimates when this process's modules were imported, although peerage may have been imported long after them.
 
 A forked worker has the modules of its master, so they may be as old as the master's interpreter. The start of the
-master's process would be too early: it may have begun as the shell script that has deployed the files.
+master's process would be too early: that process may have begun as the shell script that deployed the files.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from ._start_times import start_time
 
 
 class ImportTimes:
-    """Holds the Unix times before which the present modules were not imported."""
+    """Holds lower bounds, as Unix times, for when the current modules were imported."""
 
     def __init__(self) -> None:
         frames = server_frames()
@@ -34,12 +34,12 @@ class ImportTimes:
 
 
 def process_start() -> float:
-    """Return about when this process was forked, or has started Python if that was later."""
+    """Return roughly when this process was forked, or when it started Python if that was later."""
     return max(start_time(os.getpid()) or 0.0, _interpreter_start())
 
 
 def _interpreter_start() -> float:
-    """Return about when Python has started, in this process or in the one that has forked it.
+    """Return roughly when Python started, in this process or in the one that forked it.
 
     `logging` notes the time of its own import, and servers import it before the application."""
     server = embedding_server()

@@ -1,7 +1,7 @@
 """Recognises web servers by the functions on this process's stacks. The adapters in `_servers` name these functions.
 
-Nothing else tells a server's worker from a command: both import the same modules, and a worker's subprocesses inherit
-its environment.
+Nothing else distinguishes a server's worker from a command: both import the same modules, and a worker's subprocesses
+inherit its environment.
 """
 
 from __future__ import annotations
@@ -21,23 +21,23 @@ OTHER = ServerProcess("other")
 
 MARKERS: dict[Location, Marker] = {
     **{location: marker for server in SERVERS for location, marker in server.markers.items()},
-    # A child of multiprocessing, in which no server has begun.
+    # This frame marks a child of multiprocessing in which no server has started.
     ("multiprocessing.process", "_bootstrap"): lambda frame: OTHER,
 }
 AWAITED = {location: marker for server in SERVERS for location, marker in server.awaited.items()}
 RELOADER_VARIABLES = [server.reloader_variable for server in SERVERS if server.reloader_variable]
 
-# These are the beginnings of module names, for `_runs`.
+# These are prefixes of module names, for `_runs`.
 DEVELOPMENT = tuple(f"{server.development_module}." for server in SERVERS if server.development_module)
 TEST_RUNNERS = "_pytest.", "unittest.", "doctest.", *(f"{each.test_module}." for each in SERVERS if each.test_module)
 MAY_SERVE = tuple(f"{server.command_module}." for server in SERVERS if server.command_module)
 TOOLS = "_pytest.", "unittest.main.", "celery.bin.", "celery.worker.", "rq.cli.", "rq.worker.", "IPython.", "alembic."
 
-_worker_pid = 0  # the last server's worker that has forked. Its children inherit its stack, but are no workers
+_worker_pid = 0  # the pid of a worker that has forked. Its children inherit its stack, but are not workers
 
 
 def recognise() -> ServerProcess:
-    """Return what this process is now. A script becomes a worker when it starts its server."""
+    """Return this process's current role in its server. A script becomes a worker when it starts its server."""
     if _worker_pid not in (0, os.getpid()):
         return OTHER
     server = embedding_server()
@@ -130,7 +130,7 @@ def _runs(modules: tuple[str, ...]) -> bool:
 
 def _before_fork() -> None:
     global _worker_pid
-    is_by_python = sys._getframe().f_back is not None  # a server that forks from C makes further workers
+    is_by_python = sys._getframe().f_back is not None  # a server that forks from C is creating more workers
     if is_by_python and not _worker_pid and recognise().kind == "worker":
         _worker_pid = os.getpid()
 

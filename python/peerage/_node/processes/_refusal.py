@@ -1,9 +1,9 @@
 """Refuses to run with settings that are invalid, or would lose data or serve wrong results.
 
-A server would turn an exception into an error page for each request, or start the worker again without end. So while a
-server starts, a refusal prints its message and halts the whole server. Any other program gets a SettingError.
+A server would turn an exception into an error page for each request, or restart the worker endlessly. So while a server
+starts, a refusal prints its message and halts the whole server. Any other program gets a SettingError.
 
-So does a worker that takes requests already. Its server has passed its health checks, and a visitor must not end it.
+So does a worker that already takes requests: its server has passed its health checks, and no visitor may stop it.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def count_workers() -> int:
 
 
 def check_before_serving(check: Callable[[], None]) -> None:
-    """Let a server whose processes start no node by themselves call `check` before it takes work."""
+    """Make the server call `check` before it accepts work, if its processes start no node by themselves."""
     for server in SERVERS:
         server.before_serving(check)
 
@@ -55,9 +55,9 @@ def refuse(message: str) -> NoReturn:
 
 @contextlib.contextmanager
 def refusing(*, is_of_environment: bool = False) -> Iterator[None]:
-    """Halt this process's server if the block raises SettingError for its environment, or during an import.
+    """Halt this process's server if the block raises a SettingError about the environment, or during an import.
 
-    Each new worker would meet such an error again. A wrong argument in a request fails only that request."""
+    Each new worker would hit such an error again. A wrong argument in a request fails only that request."""
     try:
         yield
     except SettingError as error:
@@ -76,7 +76,7 @@ def _halt_server(error: SettingError) -> None:
         return
     if not _is_of_start.get() and takes_requests():
         return
-    with contextlib.suppress(OSError):  # this is no log record, since the application's logging may drop those
+    with contextlib.suppress(OSError):  # bypass logging, which the application may have configured to drop this
         os.write(2, f"peerage.SettingError: {error}\n".encode(errors="backslashreplace"))
     frames = server_frames()
     for server in SERVERS:

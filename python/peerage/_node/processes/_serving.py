@@ -37,7 +37,7 @@ def is_starting() -> bool:
 
 
 def takes_requests() -> bool:
-    """Return whether this is a server's worker that has ended its start. It never waits, so any thread may call it."""
+    """Return whether this is a server's worker that has fully started. It never waits, so any thread may call it."""
     found = _find_serving() if recognise().kind == "worker" else None
     if not found or not found.loop:
         return bool(found)

@@ -16,7 +16,7 @@ from ._recognition import is_development, server_frames
 from ._servers import SERVERS
 from ._servers.base import SHORT_S, UNSTATED_S, Grace
 
-PHASE_GAP_S = 5.0  # if nobody has waited for so long, the process has outlived its server
+PHASE_GAP_S = 5.0  # after this long without a wait, the process is assumed to have outlived its server
 
 
 class Shutdown:
@@ -30,12 +30,12 @@ class Shutdown:
         self.grace = Grace(UNSTATED_S)
         self._began = -math.inf
         self._last_wait = -math.inf
-        self.is_ending = False  # the server waits for its last requests
-        self.at_end: set[Callable[[], Any]] = set()  # each ends a request that would never end by itself
+        self.is_ending = False  # the server is waiting for its last requests
+        self.at_end: set[Callable[[], Any]] = set()  # each function ends a request that would never end by itself
 
     @contextlib.contextmanager
     def ending(self) -> Iterator[None]:
-        """End the endless requests, while the server waits for its last ones. Enter it on the server's event loop."""
+        """End never-ending requests while the server waits for its last ones. Enter it on the server's event loop."""
         self.is_ending = True
         try:
             for call in list(self.at_end):

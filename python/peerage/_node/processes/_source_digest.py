@@ -1,16 +1,16 @@
-"""Takes the digest of an application's sources, which stands in for an unset PEER_RELEASE.
+"""Computes the digest of an application's sources, which is used if PEER_RELEASE is unset.
 
 The digest must describe the code that runs, although a deploy may replace the files at any time:
 
 1. A process reads the files once, when the application is imported.
 2. A worker that its master has forked reads them again. If they have changed, it has old modules, but may load new ones
    and new templates. Its digest then differs from that of either release.
-3. So does the digest of a process that first reads the files after one of its modules was replaced. It may have
+3. The same holds for a process that first reads the files after one of its modules was replaced. It may have
    inherited that module from its master.
-4. A worker may load a template or a module after its edit. So at its end, it looks for such files that have changed
+4. A worker may load a template or a module after an edit. So at exit, it looks for such files that have changed
    during its life, and withdraws its results if there are any (`_stamps.py`).
 
-Only the last two cases use the times of files.
+Only the last two cases use the timestamps of files.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from ._stacks import callers
 log = logging.getLogger("peerage")
 
 SLOW_S = 2.0
-CLOCK_ERROR_S = 0.05  # between the start of a process and the time of a file
+CLOCK_ERROR_S = 0.05  # the tolerance between the start time of a process and the timestamp of a file
 OUTDATED = (
     "This worker may run modules from before an edit in %s, so it shares no results with other hosts or commands. "
     "Restart the server, because a reload keeps the modules that its master has imported"
@@ -44,12 +44,12 @@ OUTDATED = (
 
 
 class Reading(NamedTuple):
-    """Holds what one process has found at one root."""
+    """Holds the digest that one process has computed for one root folder."""
 
     pid: int
     of_files: bytes
     digest: str
-    imported: set[str]  # the files of the modules that it had by then
+    imported: set[str]  # the files of the modules that the process had imported by then
 
 
 _readings: dict[str, Reading] = {}  # by their roots
@@ -85,7 +85,7 @@ def _read(root: str, inherited: Reading | None) -> Reading:
 
 
 def may_have_loaded_edit(root: str) -> bool:
-    """Return whether a template, or a module imported after the reading, has changed in this process's life."""
+    """Return whether a template, or a module imported after the digest, has changed since this process started."""
     late = _imported_files() - _readings[root].imported
     paths = [path for path in files_of(root) if path in late or not path.endswith(".py")]
     return bool(paths) and max(map(_changed_at, paths + _links_to(root))) > process_start() + CLOCK_ERROR_S
@@ -101,9 +101,9 @@ def roots() -> list[str]:
 
 
 def _outdated_since(root: str) -> float | None:
-    """Return the start of the process that has imported a module from there which was replaced afterwards, or None.
+    """If a module below `root` was replaced after its import, return the start of the importing process, or None.
 
-    The workers that have inherited such a module get the same time, and no later server does."""
+    All workers that have inherited such a module get the same time, and any later server gets another."""
     times = ImportTimes()
     links = _links_to(root)
     outdated = []
@@ -138,13 +138,13 @@ def _changed_at(path: str) -> float:
 
 def _origins_of_modules() -> Iterator[tuple[str, Origin]]:
     for name, module in sys.modules.copy().items():
-        with contextlib.suppress(AttributeError):  # to read an attribute as usual would load a lazy module
+        with contextlib.suppress(AttributeError):  # normal attribute access would load a lazy module
             if origin := _origin_in(object.__getattribute__(module, "__dict__")):
                 yield name, origin
 
 
 def origin_of_function(function: Callable[..., Any]) -> Origin | None:
-    """Return the module of a function. For that of a library, return the application's module that decorates it."""
+    """Return a function's module. For a library's function, return the application's module that decorates it."""
     own = _origin_in(getattr(inspect.unwrap(function), "__globals__", {}))
     if own and not own.is_installed:
         return own
@@ -153,7 +153,7 @@ def origin_of_function(function: Callable[..., Any]) -> Origin | None:
 
 
 def origin_of_pages(app: object) -> Origin | None:
-    """Return a module of the ASGI application `app`, or without one of the framework's project."""
+    """Return a module of the ASGI application `app`, or a module of the framework's project if `app` is None."""
     if app is None:
         return _origin_of_project() or next(iter(origins_being_imported()), None)
     routed = [
@@ -165,7 +165,7 @@ def origin_of_pages(app: object) -> Origin | None:
 
 
 def origins_being_imported() -> list[Origin]:
-    """Return the application's module that has called peerage, and one of the framework's project."""
+    """Return the application's module that has called peerage, and a module of the framework's project."""
     caller = next((origin for origin in _calling_origins() if not origin.is_installed), None)
     return [origin for origin in (caller, _origin_of_project()) if origin]
 
@@ -190,7 +190,7 @@ def _calling_origins() -> Iterator[Origin]:
 
 
 def _origin_in(names: Mapping[str, Any]) -> Origin | None:
-    """Return the module with these globals, or None if it has no file, or is one of peerage."""
+    """Return the module with these globals, or None if it has no file, or belongs to peerage."""
     file = names.get("__file__")
     name = names.get("__name__")
     if isinstance(file, str) and isinstance(name, str) and name.partition(".")[0] != "peerage":

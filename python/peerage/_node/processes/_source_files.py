@@ -1,7 +1,7 @@
 """Finds an application's root, and reads its sources and templates (docs/operate/deploy.md).
 
-The root follows from the file of a module alone, and not from the working directory or `sys.path`. So a web worker and
-a cron job of one checkout find the same one.
+The root depends only on the file of a module, and not on the working directory or `sys.path`. So a web worker and a
+cron job of one checkout find the same root.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ ENVIRONMENT_MARKERS = {"pyvenv.cfg", "conda-meta"}
 ENVIRONMENT_FOLDERS = {"bin", "etc", "include", "lib", "lib64", "pkgs", "share"}  # a project may be its own environment
 INSTALLED = {"site-packages", "dist-packages"}
 SUFFIXES = ".py", ".html", ".htm", ".mako", ".tmpl", ".tpl", ".mo"
-TEMPLATE_FOLDER = "templates"  # any file in it counts
-# These hold what programs write or install. One that is a Python package counts all the same.
+TEMPLATE_FOLDER = "templates"  # every file in this folder counts
+# These folders hold what programs write or install, so they are skipped, unless they are Python packages.
 DATA_FOLDERS = {
     *INSTALLED, "node_modules", "build", "dist", "htmlcov", "static", "staticfiles", "media", "upload", "uploads",
     "log", "logs", "tmp", "var", "instance",
 }  # fmt: skip
 PACKAGE_MARKER = "__init__.py"
-SYSTEM_FOLDERS = {"/usr", "/usr/local", "/opt", "/var", "/home", "/mnt"}  # a `src` in them is its own root
+SYSTEM_FOLDERS = {"/usr", "/usr/local", "/opt", "/var", "/home", "/mnt"}  # a `src` folder in these is its own root
 
 
 class Origin(NamedTuple):
@@ -50,8 +50,8 @@ def _python_folders() -> tuple[str, ...]:
 
 @functools.cache
 def root_of(origin: Origin) -> str:
-    """Return the nearest folder above the module's top package that marks a project, or else the one that has that
-    package. An installed package or module is its own root."""
+    """Return the nearest folder above the module's top package that has a project marker, or else the folder that
+    contains that package. An installed package or module is its own root."""
     top = origin.file
     if os.path.basename(top) == PACKAGE_MARKER:
         top = os.path.dirname(top)
@@ -91,7 +91,7 @@ def files_of(root: str) -> Iterable[str]:
 
 
 def _walk(folder: str, *, has_templates: bool = False, is_common: bool = False, links: int = 2) -> Iterator[str]:
-    """Yield the files that count, in the same order on every machine. It follows at most `links` links in a row."""
+    """Yield the files that count, in the same order on every machine. Follow at most `links` nested symlinks."""
     try:
         with os.scandir(folder) as listing:
             entries = {entry.name: entry for entry in listing}
@@ -134,5 +134,5 @@ def _has_root_marker(folder: str) -> bool:
 
 
 def _is_common(folder: str) -> bool:
-    """Return whether a folder holds much else besides an application, like a home. This must not depend on the user."""
+    """Return whether a folder is a general one, such as a home directory. The answer must not depend on the user."""
     return folder in ("/", "/root", "/tmp", "/var/tmp") or os.path.dirname(folder) in ("/home", "/Users")

@@ -1,5 +1,5 @@
-"""Tells the node which definitions this process has, so that it stamps their results and refuses those of other code
-(native/core/store/definitions.h)."""
+"""Gives the node a stamp (code fingerprint) for each definition in this process, so that the node marks their results
+with it and refuses the results of other code (native/core/store/definitions.h)."""
 
 from __future__ import annotations
 
@@ -24,19 +24,19 @@ class Stamps:
     def __init__(self, native: Node, release: str, *, is_shared: bool) -> None:
         self._native = native
         self._release = release
-        self._is_shared = is_shared  # otherwise its results end with this process, and so with its code
+        self._is_shared = is_shared  # unshared results end with this process, so they can't outlive its code
         self._read_sources()
-        self._descriptions: dict[bytes, Any] = {}  # by the beginning of the keys
+        self._descriptions: dict[bytes, Any] = {}  # by key prefix
         self._digests: dict[bytes, int] = {}
-        self.marks: set[bytes] = set()  # the names of the marks that drop all results and pages of these keys
-        # By a cache's prefix, a function that describes the framework's settings, or returns None if it can't yet.
+        self.marks: set[bytes] = set()  # the names of the tag tombstones that drop all results and pages of these keys
+        # Maps a cache's prefix to a function that describes the framework's settings, or returns None if it can't yet.
         self.settings_of: dict[bytes, Callable[[], Any]] = {}
 
     def define(self, cache: bytes, start: bytes, description: Any, origin: Origin | None) -> bool:
         """Define the keys of this cache that begin with `start`. Return False if that must be repeated later, because
         the framework's settings can't be read yet.
 
-        Without PEER_RELEASE, the sources of the application at `origin` take its place, unless that is None."""
+        Without PEER_RELEASE, the sources of the application at `origin` identify the code, unless `origin` is None."""
         self._descriptions[start] = cache, description, origin
         if start.endswith(b":"):  # the prefix of a function's keys (native/core/store/marks.h)
             self.marks.add(_mark_of(start))
@@ -78,20 +78,20 @@ class Stamps:
 
     def withdraw_if_edited(self) -> None:
         """Withdraw the results of this worker's sources, if it may have made some from an edited file. Call it before
-        the handoff, because a rollback would bring them into use again."""
+        the handoff, because a rollback would otherwise serve them again."""
         roots = _source_digest.roots() if self._needs_sources else []
         edited = list(filter(_source_digest.may_have_loaded_edit, roots))
         if not edited:
             return
         starts = {start for start, (_, _, origin) in self._descriptions.copy().items() if origin}
-        if any(map(_source_digest.is_unchanged, edited)):  # the next workers have this digest, and may hold them by now
+        if any(map(_source_digest.is_unchanged, edited)):  # new workers share this digest, and may hold the results
             self.invalidate(self.marks - set(map(_mark_of, self._descriptions.keys() - starts)))
         with contextlib.suppress(Error):
-            for start in starts:  # under another stamp, the store hides them
+            for start in starts:  # under another stamp, the store hides those results
                 self._native.define(start, int.from_bytes(os.urandom(DIGEST_BYTES), "big"), True)
 
     def invalidate(self, marks: set[bytes]) -> None:
-        """Drop the results and pages of these marks in the whole fleet, as far as that is possible."""
+        """Drop the results and pages of these tag tombstones in the whole fleet, as far as that is possible."""
         with contextlib.suppress(Error):
             for name in list(marks):
                 self._native.change(*Change.mark(name).single(quiet=True))

@@ -1,7 +1,7 @@
 """Notices that a server is stopping, although requests keep its process alive.
 
 Most workers end after their last request, so their stop is final (`ServerAdapter.is_stopping`). But a program that runs
-a server itself may go on when that server returns. Such a process is only *winding down*, and for no longer than it is
+a server itself may go on when that server returns. Such a process is only *winding down*, and only for as long as it is
 held up: by the server, by a blocked event loop, or by threads that it must join.
 """
 
@@ -28,9 +28,9 @@ class Stops:
     """Tells whether the server of this worker is stopping. Any thread may ask."""
 
     def __init__(self) -> None:
-        self._checks: list[StopCheck] = []  # of the servers that ran at the last look
+        self._checks: list[StopCheck] = []  # one check for each server that was running at the last `learn`
         self._has_begun = False  # a server of this process has begun to stop
-        self._loop: weakref.ref[asyncio.AbstractEventLoop] | None = None  # the server's, until it has run after SIGTERM
+        self._loop: weakref.ref[asyncio.AbstractEventLoop] | None = None  # cleared once it runs after SIGTERM
         self._has_asked_loop = False
 
     def learn(self, frames: Frames) -> None:
@@ -49,7 +49,7 @@ class Stops:
         return _native.Node.is_sigterm_pending() or any(server.is_stopping() for server in SERVERS)
 
     def is_winding_down(self) -> bool:
-        """Return whether a stop is being held up, after which the process may go on."""
+        """Return whether the server's shutdown is being held up, after which the process may continue."""
         if self._is_loop_blocked():
             return True
         if self._checks and not self._is_server_stopping():

@@ -1,4 +1,4 @@
-"""One adapter for each server, behind the interface in `base.py`. The rest of `processes` asks these adapters.
+"""Has one adapter for each server, behind the interface in `base.py`. The rest of `processes` uses these adapters.
 
 To support another server, add its file and list it here. An adapter does not import its server unless the program has.
 All adapters are imported in advance, because they are also used in a fork hook, where an import could hang.
@@ -25,7 +25,7 @@ from .uwsgi import Uwsgi
 from .waitress import Waitress
 from .werkzeug import Werkzeug
 
-# A server comes before those that may run inside its workers, because the first timeout that is stated counts.
+# A server is listed before those that may run inside its workers, because the first stated timeout wins.
 SERVERS: tuple[ServerAdapter, ...] = (
     Gunicorn(),
     Uwsgi(),
@@ -50,9 +50,9 @@ def embedding_server() -> EmbeddingAdapter | None:
 
 
 def checked_servers(frames: Frames) -> list[ServerAdapter]:
-    """Return the servers that run in this process, after a check of their names.
+    """Return the servers that run in this process, and check that they have the names that their adapters need.
 
-    Any frame of its package shows that a server runs, so this also finds one that has renamed all its functions."""
+    Any frame of a server's package shows that it runs, so this also finds one that has renamed all its functions."""
     packages = set(map(package_of, frames.values()))
     imported = [server for server in SERVERS if (server.script_module or server.package) in sys.modules]
     if imported:

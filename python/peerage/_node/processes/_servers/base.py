@@ -17,13 +17,13 @@ from ...._base.patches import failures, install
 from .names import functions_of, local
 
 SHORT_S = 5.0  # how long a worker waits for scheduled runs in development, and at a forced stop
-UNSTATED_S = 30.0  # how long it waits if the server has no graceful timeout
-ASSUMED_TIMEOUT_S = 8.0  # stands in for a graceful timeout that no server states. Docker kills after 10 s
-RESERVE_S = 2.0  # the time that it keeps for the handoff, before a server kills it
+UNSTATED_S = 30.0  # how long a worker waits if the server has no graceful timeout
+ASSUMED_TIMEOUT_S = 8.0  # the assumed graceful timeout if no server states one. Docker kills after 10 s
+RESERVE_S = 2.0  # the time that a worker reserves for the handoff, before its server kills it
 
 
 class ServerProcess(NamedTuple):
-    """Says what a process is to its server.
+    """Describes the role of a process in its server.
 
     A "master" forks workers, and a "reloader" restarts a development server. `master_pid` names the process that
     outlives a reload, or is 0."""
@@ -37,14 +37,14 @@ class Grace(NamedTuple):
     """Says how long a worker that shuts down may wait for its scheduled runs."""
 
     seconds: float
-    advice: str = ""  # a warning that is logged when a run is waited for
+    advice: str = ""  # a warning to log when the worker has to wait for a run
     ends_reload: bool = False  # the server kills the worker soon afterwards, also at a reload
     timeout: float = ASSUMED_TIMEOUT_S  # the time after which a stopping worker must expect to be killed
 
 
 Location = tuple[str, str]  # the module and the function of a frame
 Frames = Mapping[Location, FrameType]  # the frames of servers that run in this process
-Marker = Callable[[FrameType], ServerProcess]  # tells from a frame of a server what this process is
+Marker = Callable[[FrameType], ServerProcess]  # derives this process's role from a frame of its server
 StopCheck = Callable[[], bool]  # returns whether a server has begun to stop. Any thread may call it
 
 # A server awaits these before it ends the application's lifespan, whose connections a scheduled run still needs.
@@ -52,7 +52,7 @@ before_lifespan_ends: list[Callable[[], Awaitable[None]]] = []
 
 
 class ShutdownListener(Hashable, Protocol):
-    """Takes an adapter's news of a shutdown. `_shutdown.Shutdown` implements it."""
+    """Receives an adapter's notifications about a shutdown. `_shutdown.Shutdown` implements it."""
 
     is_forced: Callable[[], bool]
     close: Callable[[], None]  # closes the nodes of this process
@@ -64,7 +64,7 @@ class ShutdownListener(Hashable, Protocol):
 
 
 class Heartbeat(Protocol):
-    """Tells when the server is about to time this worker out, and can prevent that. Call it every `poll_s`."""
+    """Detects that the server is about to time this worker out, and can prevent that. Poll it every `poll_s`."""
 
     poll_s: float
 
@@ -79,16 +79,16 @@ class ServerAdapter:
 
     Every adapter is asked in every process, so its methods do nothing unless its server is in use."""
 
-    markers: Mapping[Location, Marker] = {}  # functions whose frames show what a process is; the innermost counts
-    awaited: Mapping[Location, Marker] = {}  # such coroutines, which a program with its own event loop awaits
+    markers: Mapping[Location, Marker] = {}  # functions whose frames show a process's role; the innermost wins
+    awaited: Mapping[Location, Marker] = {}  # the same for coroutines that a program awaits on its own event loop
     accepting: Collection[Location] = ()  # where a worker without an event loop waits for requests
     loading: Collection[Location] = ()  # the functions that load the application
-    lifespan: Collection[Location] = ()  # those on the event loop that load the application or await its lifespan
-    other_functions: Collection[Location] = ()  # any others that the adapter looks for
-    optional: Collection[Location] = ()  # those of all these functions that only some supported versions have
-    stop_names: Mapping[Location, Collection[str]] = {}  # what only a stop reads below a frame, as in "self.alive"
+    lifespan: Collection[Location] = ()  # the coroutines that load the application or await its lifespan
+    other_functions: Collection[Location] = ()  # any other functions that the adapter looks for
+    optional: Collection[Location] = ()  # the functions above that only some supported versions have
+    stop_names: Mapping[Location, Collection[str]] = {}  # per frame, the paths read only at a stop, as "self.alive"
     script_module = ""  # a script that has imported this module may start the server later
-    framework_module = ""  # so may one that has imported this framework, which has no server of its own
+    framework_module = ""  # the same for a framework that has no server of its own
     command_module = ""  # this module runs the framework's commands, of which one starts the server
     test_module = ""  # this module runs the framework's tests
     development_module = ""  # this module runs only in a development server
@@ -100,7 +100,7 @@ class ServerAdapter:
         return self.script_module.partition(".")[0] or type(self).__name__.lower()
 
     def missing_function(self) -> str | None:
-        """Return a sentence that names a function which the adapter needs and the installed server lacks, or None."""
+        """Return a sentence naming a function that the adapter needs and the installed server lacks, or None."""
         named = *self.markers, *self.awaited, *self.accepting, *self.loading, *self.lifespan, *self.other_functions
         with contextlib.suppress(OSError, ImportError, AttributeError, ValueError):  # its code can't be read
             for module, function in named:
@@ -109,7 +109,7 @@ class ServerAdapter:
         return None
 
     def read_names(self, frames: Frames) -> None:
-        """Read the names that a stop will need, so that a missing one is noticed while a refusal still helps."""
+        """Read the names that a shutdown will need, so that a missing one is noticed while peerage can still refuse."""
         for location in frames.keys() & self.stop_names:
             for path in self.stop_names[location]:
                 local(frames[location], *path.split("."))
@@ -134,7 +134,7 @@ class ServerAdapter:
         """Call a blocking function in a thread before the running event loop stops, if the server has no lifespan."""
 
     def why_loop_stops_abruptly(self, frames: Frames) -> str | None:
-        """Return why this running server may give its event loop no time at a stop, and the remedy, or None."""
+        """Return why this running server may stop its event loop without warning, with the fix, or else None."""
         failure = failures.get(f"{self.package}.names") or failures.get(f"{self.package}.shutdown")
         if not failure or self.development_module:  # the package of such a server also runs under other servers
             return None
@@ -151,11 +151,11 @@ class ServerAdapter:
         return False
 
     def stop_check(self, frames: Frames) -> StopCheck | None:
-        """Return a check for the server of these frames, if the program may go on after that server has stopped."""
+        """Return a check for whether the server of these frames is stopping, if the program may outlive that server."""
         return None
 
     def is_pool_stopping(self) -> bool:
-        """Return whether this process runs tasks, and ends after the present ones. Any thread may call it."""
+        """Return whether this process runs tasks, and exits after the current ones. Any thread may call it."""
         return False
 
     def heartbeat(self) -> Heartbeat | None:
@@ -177,16 +177,16 @@ class ServerAdapter:
         """Call `check` once the application has loaded, if the server's processes start no node by themselves."""
 
     def halt(self, frames: Frames, error: Exception) -> None:
-        """Make the server end with an error, if it would replace a worker that has exited with an error.
+        """Make the whole server exit with an error, if it would otherwise just replace a failed worker.
 
-        It may end this process, or raise `error` if this process must go on."""
+        This method may exit the process, or raise `error` if the process must continue."""
 
     def master_stops(self) -> bool:
         """Return whether it is certain that the master ends with its workers, and has no successor."""
         return False
 
     def master_stays(self) -> bool:
-        """Return whether it is certain that the master goes on after this worker has ended."""
+        """Return whether it is certain that the master keeps running after this worker has exited."""
         return False
 
     def next_master(self, master_pid: int) -> int:
@@ -208,7 +208,7 @@ class EmbeddingAdapter(ServerAdapter):
         raise NotImplementedError
 
     def process(self) -> ServerProcess:
-        """Return what this process is to the server."""
+        """Return the role of this process in the server."""
         raise NotImplementedError
 
     def has_loaded(self) -> bool | None:
@@ -216,7 +216,7 @@ class EmbeddingAdapter(ServerAdapter):
         return None
 
     def interpreter_start(self) -> float | None:
-        """Return the Unix time at which the master has started Python, or None if each worker does."""
+        """Return the Unix time at which the master has started Python, or None if each worker starts it."""
         return None
 
     def has_threads(self) -> bool:
@@ -238,7 +238,7 @@ class EmbeddingAdapter(ServerAdapter):
 
 
 def only_worker(frame: FrameType) -> ServerProcess:
-    """Mark the only process of a server that has no master."""
+    """Return the role of the only process of a server that has no master."""
     return ServerProcess("worker")
 
 
@@ -251,7 +251,7 @@ def reloader(frame: FrameType) -> ServerProcess:
 
 
 def multiprocessing_worker(*, in_development: bool) -> ServerProcess:
-    """Return a worker whose master, if there is one, has started it with `multiprocessing`."""
+    """Return the role of a worker that its master, if there is one, has started with `multiprocessing`."""
     multiprocessing = sys.modules.get("multiprocessing")
     parent = multiprocessing.parent_process() if multiprocessing else None
     return ServerProcess("worker", parent.pid if parent else 0, in_development)
@@ -261,14 +261,14 @@ def multiprocessing_worker(*, in_development: bool) -> ServerProcess:
 
 
 def grace_before_kill(timeout: object) -> Grace:
-    """Return the grace under a server that kills its worker after `timeout` seconds, if that is a number."""
+    """Return the grace period under a server that kills its worker after `timeout` seconds, if that is a number."""
     if not isinstance(timeout, int | float):
         return Grace(UNSTATED_S)
     return Grace(timeout - min(RESERVE_S, timeout / 4), ends_reload=True, timeout=timeout)
 
 
 def grace_for_requests(timeout: object) -> Grace | None:
-    """Return the grace under a server that waits `timeout` seconds for requests, and kills nobody."""
+    """Return the grace period under a server that waits `timeout` seconds for requests, and kills no worker."""
     if not isinstance(timeout, int | float):
         return None
     return Grace(max(timeout, SHORT_S), timeout=max(timeout, ASSUMED_TIMEOUT_S))
@@ -286,7 +286,7 @@ def kill_master(master_pid: int) -> None:
 
 
 def modules_until(last: str) -> set[str]:
-    """Return the name of a module with the names of all that were imported before it, or none if it is not imported."""
+    """Return the names of `last` and all modules imported before it, or an empty set if `last` is not imported."""
     names = list(sys.modules)
     return set(names[: names.index(last) + 1]) if last in names else set()
 

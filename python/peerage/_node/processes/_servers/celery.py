@@ -1,6 +1,6 @@
 """The adapter for the processes of Celery's prefork pool.
 
-They are guests, unless the application calls `connect` of `integrations/celery.py`.
+They are guests (client-only members), unless the application calls `connect` of `integrations/celery.py`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ RUNNING = "celery.worker.worker", "start"
 
 
 class StopFlag:
-    """Passes a stop from Celery's main process to the processes that it has forked, through shared memory.
+    """Signals a shutdown from Celery's main process to its forked children, through shared memory.
 
     Celery itself tells them nothing until their tasks have ended."""
 
@@ -34,7 +34,7 @@ class StopFlag:
         self._byte: mmap.mmap | None = None
 
     def renew(self) -> None:
-        """Begin with a flag that is not set. Call it in the main process, before it forks."""
+        """Create a new flag that is not set. Call it in the main process, before it forks."""
         self._byte = mmap.mmap(-1, 1)
 
     def set(self) -> None:
@@ -72,7 +72,7 @@ class Celery(ServerAdapter):
 
     def count_workers(self, frames: Frames) -> int:
         frame = _frame_at(SETTING_UP, RUNNING)
-        if not frame:  # `celery worker` loads the application before it knows its pool, which has at least one
+        if not frame:  # `celery worker` loads the application before it knows its pool size, which is at least 1
             return 1 if "worker" in sys.argv and _frame_at(COMMAND) else 0
         pool = local(frame, "self", "pool_cls")
         if getattr(pool, "__module__", pool) not in ("celery.concurrency.prefork", "prefork", "processes"):
@@ -85,7 +85,7 @@ class Celery(ServerAdapter):
             _check_at_setup(check)
 
     def halt(self, frames: Frames, error: Exception) -> None:
-        """Begin a warm shutdown if tasks run already, so that only the refused ones fail."""
+        """Start a warm shutdown if tasks are already running, so that only the refused tasks fail."""
         if _frame_at(RUNNING):
             os.kill(os.getppid() if POOL in frames else os.getpid(), signal.SIGTERM)
             raise error
@@ -99,6 +99,6 @@ def _check_at_setup(check: Callable[[], None]) -> None:
 
 @functools.cache
 def _close_with_pool_process(close: Callable[[], None]) -> None:
-    """Close the nodes before a process of the pool ends by `os._exit`. It owns the keys while there is no worker."""
+    """Close the nodes before a pool process ends by `os._exit`. Such a process owns the keys while no worker runs."""
     with install("celery.exit") as patch:
         patch.connect(sys.modules["celery.signals"].worker_process_shutdown, lambda **_: close(), weak=False)

@@ -1,7 +1,8 @@
 """The adapter for granian.
 
-`multiprocessing` starts its workers. Forked ones end by `os._exit`. From granian 3 or Python 3.14 on they are spawned,
-and lack their master's objects. On a free-threaded Python they are threads, so the only process is the worker.
+granian starts its workers with `multiprocessing`. Forked ones end by `os._exit`. From granian 3 or Python 3.14 on they
+are spawned, and lack their master's objects. On a free-threaded Python they are threads, so the only process is the
+worker.
 """
 
 from __future__ import annotations
@@ -63,7 +64,7 @@ _ends: dict[asyncio.AbstractEventLoop, list[Callable[[], Any]]] = {}
 
 def _worker(frame: FrameType) -> ServerProcess:
     if local(frame, "target", "__name__") == SPAWN("wsgi_gevent") and threading.get_native_id() == os.getpid():
-        greenlets.in_main_hub()  # notes the hub. Without monkey-patching, other threads can't find this stack otherwise
+        greenlets.in_main_hub()  # records the hub; without monkey-patching, other threads can't find this stack
     has_reloader = any(place_of(caller) == RELOADING for caller in callers(frame))
     return multiprocessing_worker(in_development=has_reloader or "--reload" in sys.argv)
 
@@ -85,7 +86,7 @@ class Granian(ServerAdapter):
     loading = [("granian._internal", "load_target")]
     lifespan = [("granian.asgi|granian.asgi._impl._asyncio", name) for name in ("startup", "shutdown")]
     other_functions = [RELOADING]
-    optional = accepting  # `read_names` checks the one that is in use
+    optional = accepting  # `read_names` checks the function that is in use
     script_module = "granian"
 
     def __init__(self) -> None:
@@ -120,7 +121,7 @@ class Granian(ServerAdapter):
         return max(map(as_count, [_option("workers"), local(frames[WORKER], "worker_id")])) if WORKER in frames else 0
 
     def inherited_modules(self, frames: Frames) -> set[str] | None:
-        """Return the master's modules: all up to the one that `multiprocessing` imports right before its first fork.
+        """Return the master's modules: all up to the one that `multiprocessing` imports just before its first fork.
 
         A spawned worker inherits nothing.
         """
@@ -139,18 +140,18 @@ class Granian(ServerAdapter):
         return self.is_stopping() or bool(self._has_master_stopped and self._has_master_stopped())
 
     def why_loop_stops_abruptly(self, frames: Frames) -> str | None:
-        """A spawned worker has no server object, but the function that it runs shows the interface."""
+        """Check the interface. A spawned worker has no server object, but the function that it runs reveals it."""
         if WORKER in frames:
             lacks_lifespan = local(frames[WORKER], "target", "__name__") in WITHOUT_LIFESPAN
         else:
             lacks_lifespan = attribute("granian", _server_of(frames), "interface") in ("asginl", "rsgi")
-        _patch_shutdown()  # its failure is a reason too
+        _patch_shutdown()  # a failure of this patch is a reason too
         return ABRUPT if lacks_lifespan else super().why_loop_stops_abruptly(frames)
 
     def stop_check(self, frames: Frames) -> StopCheck | None:
         """Return a check of the flag that the master's signal handler sets.
 
-        A forked worker has that handler while it boots. It then misses its stop, and serves until it is killed.
+        A forked worker has that handler while it boots. A stop signal is then lost, and it serves until it is killed.
         """
         server = _server_of(frames)
         return (lambda: bool(attribute("granian", server, "interrupt_signal"))) if server else None
@@ -182,7 +183,7 @@ def _patch_shutdown() -> None:
 
 @functools.cache
 def _close_with_process(close: Callable[[], None], pid: int) -> None:
-    """Close the nodes in a finalizer of `multiprocessing`. A finalizer holds only for the process that has made it."""
+    """Close the nodes in a finalizer of `multiprocessing`. A finalizer runs only in the process that created it."""
     with install("granian.exit"):
         importlib.import_module("multiprocessing.util").Finalize(None, close, exitpriority=0)
 

@@ -40,9 +40,9 @@ HEARTBEAT_FILE = "/wgunicorn-"  # in the path of the file that each worker touch
 MASTER_HOOKS = "on_starting", "when_ready", "on_reload", "pre_fork", "child_exit", "nworkers_changed"
 LOGGING_NAMES = {"log", "debug", "info", "warning", "error", "pid"}  # as in `server.log.info("%d", worker.pid)`
 
-MARGIN_S_MAX = 5.0  # how long before gunicorn's timeout a heartbeat counts as overdue, at most
+MARGIN_S_MAX = 5.0  # the longest margin before gunicorn's timeout at which a heartbeat counts as overdue
 TICK_S = 1.2  # workers with an event loop check once a second whether a heartbeat is due
-CONFIRM_S = 0.05  # between the two checks that must both find a heartbeat overdue
+CONFIRM_S = 0.05  # the time between the two checks that must both find a heartbeat overdue
 
 _of = functools.partial(attribute, "gunicorn")
 
@@ -110,8 +110,8 @@ class Gunicorn(ServerAdapter):
     def is_stopping(self) -> bool:
         """Return whether the worker has handled SIGTERM, or has received one that will end it.
 
-        A worker that waits in C, as for the client of a slow download, does not run its handler. Its wakeup pipe is no
-        evidence, because forked children write their signals there too."""
+        A worker that waits in C, as for the client of a slow download, does not run its handler. Its wakeup pipe proves
+        nothing, because forked children write their signals there too."""
         if _of(self._worker, "pid") != os.getpid():
             return False
         if _of(self._worker, "alive") is False:
@@ -140,10 +140,10 @@ class Gunicorn(ServerAdapter):
         return as_count(local(frames[RUN], "self", "cfg", "workers")) if RUN in frames else 0
 
     def inherited_modules(self, frames: Frames) -> set[str] | None:
-        """The master imports the workers' class after its configuration, whose own file it reads at each reload.
+        """Return the master's modules. It imports the worker class after its configuration, which each reload rereads.
 
-        Its hooks run later, and nothing records what they import. With such a hook, the only modules that are surely
-        the worker's own are those of the import that is under way."""
+        The master's hooks run later, and nothing records what they import. With such a hook, only the modules of the
+        import in progress are certainly the worker's own."""
         worker = self._find_worker(frames)
         if not worker or _setting(worker, "preload_app"):
             return None
@@ -158,7 +158,7 @@ class Gunicorn(ServerAdapter):
         worker = self._find_worker(frames)
         if _setting(worker, "errorlog") not in (None, "-") and not _setting(worker, "capture_output"):
             worker.log.error("peerage.SettingError: %s", error)  # a daemon has no standard error
-        if worker and self.master_stops():  # a second such status would make the master crash, with another status
+        if worker and self.master_stops():  # a second APP_LOAD_ERROR would crash the master, with another status
             os._exit(os.EX_CONFIG)
         if worker or RUN in frames:
             os._exit(APP_LOAD_ERROR)
@@ -208,7 +208,7 @@ class Gunicorn(ServerAdapter):
         return False
 
     def next_master(self, master_pid: int) -> int:
-        """Return the child that has executed gunicorn anew, or 0. The workers have only been forked.
+        """Return the master's child that has re-executed gunicorn, or 0. The workers have only been forked.
 
         The master starts such a successor on SIGUSR2. Only this reloads the code of a preloaded application."""
         with contextlib.suppress(OSError):
@@ -226,7 +226,7 @@ def _setting(worker: Any, name: str) -> Any:
 
 
 def _may_import(hook: object) -> bool:
-    """Return whether a hook may import the application's modules. It can't if it only logs, or is one of peerage."""
+    """Return whether a hook may import the application's modules. It can't if it only logs, or belongs to peerage."""
     code = getattr(hook, "__code__", None)
     if code is None:
         return hook is not None
@@ -376,7 +376,7 @@ class FileHeartbeat:
     def is_overdue(self) -> bool:
         """Return whether the heartbeat is overdue. Call it every `poll_s`.
 
-        Two calls must agree, because after a stall of the whole process the heartbeat comes between them."""
+        Two calls must agree, because after a stall of the whole process the heartbeat arrives between them."""
         now = time.monotonic()
         touched = os.fstat(self._fd).st_ctime
         if touched != self._touched:
@@ -388,7 +388,7 @@ class FileHeartbeat:
         return self._overdue_since is not None and now - self._overdue_since >= CONFIRM_S
 
     def stand_in(self, is_needed: bool) -> None:
-        """Touch the file. The worker's own `notify` would do more: that of gevent may raise SystemExit."""
+        """Touch the file. The worker's own `notify` has side effects: in a gevent worker it may raise SystemExit."""
         if is_needed:
             with contextlib.suppress(OSError, ValueError):
                 self._file.notify()

@@ -1,4 +1,4 @@
-"""Reads the private names of servers. A missing name fails the patch `PACKAGE.names`, so it never just means "no"."""
+"""Reads servers' private names. A missing name marks the patch `PACKAGE.names` as failed, so it is never silent."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def note_missing(package: str, problem: str) -> None:
 
 
 def attribute(package: str, owner: Any, *path: str) -> Any:
-    """Return an attribute below an object of a server, or None if it is missing or an object on the way is None."""
+    """Follow an attribute path from a server's object. Return None if a step is missing or None."""
     for name in path:
         if owner is not None and not hasattr(owner, name):
             note_missing(package, f"{type(owner).__name__} has no attribute {name}")
@@ -26,7 +26,7 @@ def attribute(package: str, owner: Any, *path: str) -> Any:
 
 
 def local(frame: FrameType, name: str, *path: str) -> Any:
-    """Return a variable of a server's frame, or an attribute below it. A variable that has no value yet gives None."""
+    """Return a variable of a server's frame, or follow an attribute path from it. An unbound variable gives None."""
     if name not in frame.f_code.co_varnames + frame.f_code.co_cellvars + frame.f_code.co_freevars:
         note_missing(package_of(frame), f"{'.'.join(place_of(frame))} has no variable {name}")
     return attribute(package_of(frame), frame.f_locals.get(name), *path)
@@ -34,7 +34,7 @@ def local(frame: FrameType, name: str, *path: str) -> Any:
 
 @functools.cache
 def functions_of(module: str) -> set[str]:
-    """Return the names that a module's frames can have, or none if there is no such module.
+    """Return the function names that a module's frames can have, or an empty set if there is no such module.
 
     They come from its compiled code, so nothing is imported, and another library's wrapper hides no function.
     "a|b" stands for both modules."""

@@ -1,7 +1,7 @@
 """The adapter for uvicorn, alone or as a worker of gunicorn.
 
-After its shutdown, uvicorn raises the signal that stopped it again. SIGTERM then kills the process without `atexit`,
-and under gunicorn so does SIGINT. uvicorn has no hook but the application's lifespan, so `shutdown` is wrapped.
+After its shutdown, uvicorn re-raises the signal that stopped it. SIGTERM then kills the process without `atexit`, and
+under gunicorn so does SIGINT. uvicorn has no hook but the application's lifespan, so `shutdown` is wrapped.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from .names import attribute, local
 RUN = ("uvicorn.server", "run")
 SERVE = ("uvicorn.server", "serve")
 
-_servers: dict[int, Any] = {}  # by their ids, the servers of this process that may not have shut down yet
+_servers: dict[int, Any] = {}  # the servers of this process that may not have shut down yet, by id
 
 
 def _worker(frame: FrameType) -> ServerProcess:
@@ -111,8 +111,8 @@ def _close_after_shutdown(shutdown: ShutdownListener) -> None:
 class CapturedSignals(list[int]):
     """Replaces a server's list of signals, which uvicorn reads right after it has removed its handlers.
 
-    Nodes that are still open then postpone SIGTERM. The master may yet send one, and uvicorn raises one that has come
-    after `shutdown`. Older versions skip `shutdown` if the signal has come during their startup."""
+    At that point, open nodes postpone SIGTERM: the master may still send one, and uvicorn re-raises one that arrived
+    after `shutdown`. Older versions skip `shutdown` if the signal arrived during their startup."""
 
     def __init__(self, shutdown: ShutdownListener) -> None:
         super().__init__()

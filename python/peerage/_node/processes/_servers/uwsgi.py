@@ -2,7 +2,8 @@
 
 uWSGI loads the application in its master, and then forks from C, without the GIL and without Python's fork hooks. A
 thread that holds the GIL at that moment keeps it for ever in the worker. native/binding/process.c makes the fork as
-safe as `os.fork`. The master's nodes also leave before it, because a reload closes their descriptors without notice.
+safe as `os.fork`. The master's nodes also leave the fleet before the fork, because a reload closes their descriptors
+without notice.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ NO_THREADS = (
 )
 
 MERCY_S = 60  # uWSGI's default for the time until the master kills a worker that it has told to end
-HANDLERS_WAIT_S = 60.0  # for uWSGI to load the application and install its signal handlers
+HANDLERS_WAIT_S = 60.0  # the longest wait for uWSGI to load the application and install its signal handlers
 
 _loader_pid = os.getpid()
 
@@ -54,7 +55,7 @@ class Uwsgi(EmbeddingAdapter):
         return bool(_module().workers()[_module().worker_id() - 1]["apps"])
 
     def interpreter_start(self) -> float:
-        """A reload executes uWSGI anew in the same process. uWSGI tells that time only in whole seconds."""
+        """Return the start time, which uWSGI gives only in whole seconds. A reload re-executes uWSGI in its process."""
         from .._start_times import start_time
 
         return max(float(_module().started_on), start_time(_first_pid()) or 0.0)
@@ -94,7 +95,7 @@ class Uwsgi(EmbeddingAdapter):
         return self.is_running() and _native.Node.uwsgi_is_stopping()
 
     def heartbeat(self) -> Harakiri | None:
-        """Return the limit of `--harakiri`, if a master enforces one. Later versions have another C function for it."""
+        """Return the `--harakiri` timer, if a master enforces one. Later versions have another C function for it."""
         if self.is_running() and _module().masterpid() and _module().version_info[:2] == (2, 0):
             with contextlib.suppress(TypeError, ValueError, ImportError):
                 given = _module().opt.get("harakiri")
@@ -139,14 +140,14 @@ def _has_option(name: str) -> bool:
 
 
 class Harakiri:
-    """Restarts the time after which the master kills a worker whose request has not ended.
+    """Restarts the timer after which the master kills a worker whose request has not ended.
 
-    uWSGI's Python API has no call for that, so this is the C function with which each request begins."""
+    uWSGI's Python API has no call for that, so this class calls the C function with which each request begins."""
 
     def __init__(self, seconds: int, set_harakiri: Callable[[int], object]) -> None:
         self._seconds = seconds
         self._set = set_harakiri
-        self._has_set = False  # the time may have been set just after the request's end, and must not stay then
+        self._has_set = False  # the timer may have been set just after the request ended, and must then be cleared
         self.poll_s = min(0.5, seconds / 10)
 
     def is_overdue(self) -> bool:
@@ -209,7 +210,7 @@ def _start_after_fork(start: Callable[[], None]) -> None:
 
 
 def _start_interruptibly(start: Callable[[], None]) -> None:
-    """Call `start`, and end the worker afterwards if the master has told it to meanwhile.
+    """Call `start`, and then exit the worker if the master has meanwhile told it to stop.
 
     A worker gets uWSGI's signal handlers only after the hook. So a stop or a reload during a slow start would be lost.
     """

@@ -1,13 +1,13 @@
-"""Finds and makes the directory in which set values survive a stop if PEER_STATE_DIR is unset.
+"""Finds and makes the directory in which values stored with `set` survive a stop if PEER_STATE_DIR is unset.
 
     BASE/peerage/NAME       BASE is systemd's state directory, or else XDG's. NAME is a digest of the secret
 
-The application's path is no part of the name, because a deploy may change it. During a rotation, the name of the other
-secret becomes a link to the same directory.
+The application's path is no part of the name, because a deploy may change it. During a secret rotation, the name of the
+other secret becomes a link to the same directory.
 
-Nobody has declared this directory, so it does less than PEER_STATE_DIR:
+This directory is implicit, so it does less than PEER_STATE_DIR:
 
-- It does not make its users one host. Workers with another network or address stay out while it is in use
+- Its users don't count as one host. Workers with another network or address stay out while it is in use
   (`default_site.py`). They take it over if its users stop and leave no cache there, as after a handoff.
 - It belongs to the ports that have used it (`links.py`), because a second deployment may have the same secret.
 - Results count only for the server that has saved them. A server with a mistyped secret gets another directory, so the
@@ -28,7 +28,7 @@ from ...._config.settings import show
 from .journal_folder import why_unwritable
 from .snapshot_files import digest, is_writable, make_durably
 
-# Several machines may have the same home on these, and must not share a journal.
+# On these file systems, several machines may have the same home directory, but they must not share a journal.
 NETWORK_FILE_SYSTEMS = re.compile(r"nfs\d?|cifs|smb3|afs|ceph|lustre|gpfs|beegfs|fuse\.(sshfs|glusterfs|ceph.*)")
 
 
@@ -57,7 +57,7 @@ def find_below_any_base(settings: Mapping[str, Any]) -> list[Path]:
 
 
 def find_closed(settings: Mapping[str, Any]) -> list[Path]:
-    """Return where the directory would be, if peerage's folder above it exists, but this user can't look into it."""
+    """Return where the directory would be, if peerage's folder above it exists, but this user can't enter it."""
     return [path for path in _paths(settings) if is_barrier(path.parent)]
 
 
@@ -71,7 +71,7 @@ def path_of(settings: Mapping[str, Any]) -> Path:
 
 
 def make(settings: Mapping[str, Any]) -> str:
-    """Return the directory, which is made if need be. Raise OSError if there can be none."""
+    """Return the directory, and create it if needed. Raise OSError if that is impossible."""
     if problem := why_unusable(settings):
         raise OSError(problem)
     folder = path_of(settings)
@@ -86,7 +86,7 @@ def make(settings: Mapping[str, Any]) -> str:
 
 
 def why_unusable(settings: Mapping[str, Any]) -> str | None:
-    """Return why this user can have no such directory, or None."""
+    """Return why this user can't have such a directory, or None."""
     paths = _paths(settings)
     if not paths:
         return "this user has no home"
@@ -103,7 +103,7 @@ def address_of(settings: Mapping[str, Any]) -> str:
 
 
 def bases() -> list[str]:
-    """Return the folders below which the directory may be. Only absolute paths count, as XDG demands.
+    """Return the folders that may contain the directory. Only absolute paths count, as XDG demands.
 
     The first one is used.
     """

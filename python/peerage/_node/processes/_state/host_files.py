@@ -1,8 +1,8 @@
-"""Saves and restores what a worker leaves to its successors if the fleet has several hosts.
+"""Saves and restores the files that a worker leaves to its successors if the fleet has several hosts.
 
-These are the list of the hosts to await, and the *spares*: set values for which the other hosts may have had no room.
-native/core/replication/restarts.h explains both. Neither file can bring a deleted value back, so a fault of one spoils
-no other file. A guest only reads the list, which tells it whether spares exist.
+These are the list of the hosts to await, and the *spares* (spilled values): set values for which the other hosts may
+have had no room. native/core/replication/restarts.h explains both. Neither file can bring a deleted value back, so
+damage to one affects no other file. A guest only reads the list, which tells it whether spares exist.
 
 A third file has what the workers know of the hosts that PEERS lists (native/core/membership/listed_hosts.h).
 """
@@ -25,23 +25,23 @@ START_WAIT_S = 20.0  # how long a fleet waits for its hosts, as in the engine
 
 
 class HostFiles:
-    """Manages one node's part of these files. The methods block, and log the faults of the disk."""
+    """Reads and writes these files for one node. The methods block, and log disk errors."""
 
     def __init__(self, native: _native.Node, files: SnapshotFiles, seeks_hosts: bool) -> None:
         self._native = native
         self._files = files
         self._seeks_hosts = seeks_hosts
-        self._list_ends: float | None = None  # when the list that this worker has read is of no more use
-        self._listed = native.listed_hosts()  # as last read or saved
+        self._list_ends: float | None = None  # when the list that this worker has read expires
+        self._listed = native.listed_hosts()  # the listed hosts as last read or saved
 
     def read_hosts(self) -> None:
         """Read the list of hosts. Call it before the node reads snapshots or starts."""
-        with contextlib.suppress(OSError):  # whoever opens the snapshots reports it
+        with contextlib.suppress(OSError):  # the code that opens the snapshots reports the error
             for path in self._files.find(HOSTS):
                 self._list_ends = time.monotonic() + START_WAIT_S
                 if self._seeks_hosts:
                     with path.open("rb") as file:
-                        self._native.restore(file.fileno(), False, False)  # without it, nothing is awaited
+                        self._native.restore(file.fileno(), False, False)  # if this fails, no host is awaited
 
     def read_listed(self) -> None:
         """Read what earlier workers knew of the hosts that PEERS lists. Call it before the node starts.
@@ -59,7 +59,7 @@ class HostFiles:
             return
         self._listed = listed
         if not self._save(LISTED, lambda fd: os.write(fd, listed), "the next start takes stopped hosts for lost"):
-            with contextlib.suppress(OSError):  # the old file may say that a host has left, which has returned since
+            with contextlib.suppress(OSError):  # the old file may list a host as gone that has since returned
                 self._files.remove(self._files.find(LISTED))
 
     def claim_spares(self) -> None:
@@ -70,7 +70,7 @@ class HostFiles:
                     log.warning("Starting without the spares in %s, which %s", path, problem)
 
     def expire(self) -> None:
-        """Remove the list once the wait is over, or a start after a crash would await the hosts of an earlier stop."""
+        """Remove the list once the wait is over. Otherwise a start after a crash would await outdated hosts."""
         if self._list_ends and time.monotonic() > self._list_ends:
             self._list_ends = None
             self.remove_list()

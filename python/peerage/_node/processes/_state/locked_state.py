@@ -1,13 +1,13 @@
-"""Finds the saved caches because of which a start is refused. A start must not
+"""Finds the saved caches that make a node refuse to start. A start must not
 
 - overwrite a cache that it can't open,
 - take the default directory of another deployment,
 - leave the application's set values behind in another directory, or
 - run beside its own cache without being able to read and change it.
 
-To go on beside such files is no way out: they would miss the deletes and invalidations of the time in between.
-The last two checks are made only while no worker uses the chosen directory, so that they halt no running server.
-The second and third need an unexpired set value of the application (native/core/journal/own_values.h).
+Ignoring such files is not an option: they would miss the deletes and invalidations made in the meantime. The last two
+checks are made only while no worker uses the chosen directory, so that they halt no running server. The second and
+third need an unexpired set value of the application (native/core/journal/own_values.h).
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from .refusing_nodes import probe_local_nodes
 from .sites import ApplicationSite
 from .snapshot_files import SnapshotFiles, with_folder
 
-# The findings of native/shell/api/saved_files.h.
+# These flags are the findings of native/shell/api/saved_files.h.
 HIDDEN = 1
 CLOSED = 2
 OTHER_SECRET = 4
@@ -37,7 +37,7 @@ OWN_VALUES = 16
 
 
 def why_locked(native: _native.Node, settings: Mapping[str, Any]) -> str | None:
-    """Return why the node must not start beside the saved state, and the ways out, or None. It changes no file."""
+    """Return why the saved state forbids the node's start, with the fixes, or None. This changes no file."""
     with contextlib.suppress(OSError):  # the start reports a directory that can't be used
         if "state_dir" in settings:
             return _why_not_declared(native, settings)
@@ -74,7 +74,7 @@ def _why_not_default(native: _native.Node, settings: Mapping[str, Any]) -> str |
     problem = problem or _why_unopened(native, with_folder(settings, chosen))
     if problem or site.users:
         return problem
-    merged = default_directory.find_all(settings)  # a rotation of the secret makes one directory of these
+    merged = default_directory.find_all(settings)  # a secret rotation merges these into one directory
     earlier = [last for last in links.last_directories() if last not in merged]
     return _why_closed(native, chosen, settings) or _why_abandoned(native, earlier, chosen, settings)
 
@@ -82,10 +82,10 @@ def _why_not_default(native: _native.Node, settings: Mapping[str, Any]) -> str |
 def why_taken(
     native: _native.Node, folder: Path, site: DefaultSite, settings: Mapping[str, Any], *, may_use: bool
 ) -> str | None:
-    """Return a refusal if a default directory is in use on other ports, or has values that were set on them.
+    """Return a refusal if a default directory is in use on other ports, or has values that were set on those ports.
 
-    `may_use` is the answer of the site's `enter`. A start beside running workers takes nothing from them, but could
-    save nothing either. So it goes on, with a warning, only if it has declined the journal."""
+    `may_use` is the result of the site's `enter`. A node that starts beside running workers takes nothing from them,
+    but can't save anything either. So it may start, with a warning, only if its journal is turned off."""
     ports: set[int] = set()
     if site.users and not may_use and settings.get("journal", True):
         ports = site.ports_of_users or Links(settings).ports_of(folder)
@@ -106,7 +106,7 @@ def are_foreign(ports: set[int], settings: Mapping[str, Any]) -> bool:
 
 
 def _own_defaults(settings: Mapping[str, Any], links: Links) -> list[Path]:
-    """Return the default directories below all bases, except other deployments'. Release 0.13.0 has made no links."""
+    """Return the default directories below all bases, except other deployments'. Release 0.13.0 made no links."""
     found = default_directory.find_below_any_base(settings)
     return [folder for folder in found if not are_foreign(links.ports_of(folder), settings)]
 
@@ -122,7 +122,7 @@ def _why_abandoned(
 
 
 def abandoned_of(earlier: list[Path], chosen: Path | None, settings: Mapping[str, Any]) -> list[Path]:
-    """Return the earlier directories that have no running worker, which would hand their cache off."""
+    """Return the earlier directories without a running worker. A running worker would hand their cache off."""
     return [
         folder for folder in earlier if not (chosen and _is_same(chosen, folder)) and not _has_users(folder, settings)
     ]
@@ -151,7 +151,7 @@ def _describe_abandoned(folder: Path, settings: Mapping[str, Any]) -> str:
 def _why_closed(native: _native.Node, folder: Path, settings: Mapping[str, Any]) -> str | None:
     """Return a refusal if this user can't read and change what is saved in a directory, and no worker runs.
 
-    The claims of another user's workers are closed too, so their ports are probed."""
+    The claim files of another user's workers are inaccessible too, so running workers are found by probing ports."""
     found = _finds(native, folder, settings, CLOSED | HIDDEN)
     members = (member for _, answer in probe_local_nodes(settings) for member in answer.seen or ())
     if not found or any(not member.observer for member in members):
@@ -169,7 +169,7 @@ def _why_closed(native: _native.Node, folder: Path, settings: Mapping[str, Any])
 def _why_unopened(native: _native.Node, settings: Mapping[str, Any], *, is_of_other_secret: bool = False) -> str | None:
     """Return a refusal if the node can't open the files in the `state_dir` of the settings.
 
-    With `is_of_other_secret`, such workers run, and will save their cache there if they have not yet."""
+    `is_of_other_secret` means that workers with another secret are running, and will save their cache there."""
     folder = Path(settings["state_dir"])
     found = _finds(native, folder, settings, OTHER_SECRET | LATER_FORMAT)
     discard = f"To start with an empty cache, stop all processes, and delete {_pattern(folder, settings)}"

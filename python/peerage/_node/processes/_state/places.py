@@ -1,11 +1,11 @@
 """Chooses the directories in which a node saves its cache.
 
     PEER_STATE_DIR, or else the default directory      its files survive a stop (default_directory.py)
-    /tmp/peerage-UID/snapshots                         its files count while the server's master runs
+    /tmp/peerage-UID/snapshots                         its files are valid while the server's master runs
 
-The first place has the journal. That is /tmp if a running server keeps its journal there already, because a reload
-would otherwise lose its set values. Such a server has taken the default directory over, or has begun with release
-0.12.0 and has only been reloaded since.
+The journal is in the preferred directory. That is /tmp if a running server keeps its journal there already, because a
+reload would otherwise lose its set values. Such a server has taken the default directory over, or was started with
+release 0.12.0 and has only been reloaded since.
 """
 
 from __future__ import annotations
@@ -58,10 +58,10 @@ def keeps_set_values(settings: Mapping[str, Any]) -> bool:
 
 
 class Places:
-    """Holds one node's choice, and its claim on the directory. `choose` blocks."""
+    """Holds one node's choice of directories, and its claim on the chosen one. `choose` blocks."""
 
     def __init__(self, settings: Mapping[str, Any], role: Role, *, may_use_default: bool) -> None:
-        self.settings = settings  # PEER_STATE_DIR is removed from them if it is another application's
+        self.settings = settings  # PEER_STATE_DIR is removed from them if another application uses it
         self.site: ApplicationSite | None = None
         self.abandoned: list[SnapshotFiles] = []  # the directories that this deployment has used until now
         self._role = role
@@ -83,7 +83,7 @@ class Places:
         return [self._files(folder), temporary]
 
     def choose(self, native: _native.Node) -> None:
-        """Decide which directory this process uses, unless that is done. Raise OSError if descriptors are short.
+        """Choose this process's directory, unless that is done. Raise OSError if file descriptors have run out.
 
         Raise SettingError if another deployment has taken the default directory since the settings were checked."""
         if self._is_chosen:
@@ -113,7 +113,7 @@ class Places:
     def renew(self, *, has_journal: bool) -> None:
         """Keep a worker's choice and its link up to date. Call it each second, and before the node closes.
 
-        While a deploy changes the directory, old and new workers overwrite each other's link. The last ones prevail."""
+        While a deploy changes the directory, old and new workers overwrite each other's link. The last writer wins."""
         self._take_over_default(has_journal=has_journal)
         if not self._role.is_guest:
             self._link()
@@ -170,16 +170,16 @@ class Places:
         self._use_default(folder, has_journal=False)
 
     def _use_default(self, folder: str, *, has_journal: bool) -> None:
-        """Begin to use the default directory. With `has_journal`, this node has opened the journal in /tmp already."""
+        """Start using the default directory. With `has_journal`, this node has already opened the journal in /tmp."""
         self._results_since = start_time(self._role.process.master_pid or os.getpid()) or time.time()
         self._discard_results(folder, self._results_since)
         self._has_journal_in_tmp = has_journal or JournalFolder(self._files(None), self.settings).is_posted
         if self._has_journal_in_tmp and not self._role.is_guest:
             files = self._files(folder)
-            files.remove(files.sentinels())  # a journal from before that server has missed its writes
+            files.remove(files.sentinels())  # an older journal there lacks the running server's writes
         self._default = folder
         if self._links and self._serves() and are_foreign(self._links.ports_of(Path(folder)), self.settings):
-            self._links.remove_all_to(Path(folder))  # those deployments have left nothing, so it is no longer theirs
+            self._links.remove_all_to(Path(folder))  # those deployments have left nothing, so they lose their claim
 
     def _vacate(self, files: SnapshotFiles) -> bool:
         """Return whether stopped workers have left nothing for their next start, and void their journal if so."""

@@ -1,4 +1,4 @@
-"""Warns a guest that has found no worker if a node on its own ports refuses it.
+"""Warns a guest (client-only member) that has found no worker, if a node on the fleet's ports refuses it.
 
 Such a guest could not tell otherwise, because a node does not answer the gossip of a process that it refuses.
 """
@@ -43,5 +43,5 @@ def warn_if_refused(native: _native.Node, settings: Mapping[str, Any]) -> None:
     for address, (stage, *_) in probe_local_nodes(settings, int(native.address().rpartition(":")[2] or 0)):
         if stage in CAUSES:
             log.warning(REFUSED, address, CAUSES[stage])
-        if stage in CAUSES or stage == _probes.MUTE:  # stalled_nodes.py reports a silent one
+        if stage in CAUSES or stage == _probes.MUTE:  # stalled_nodes.py reports a silent node
             return

@@ -1,4 +1,4 @@
-"""Keeps the causes of pauses and open breakers through a reload, for the monitors.
+"""Preserves the causes of pauses and open breakers across a reload, for the monitors.
 
 The engine keeps a throttle's state (saved_throttles.py). But only the process that has called `pause` knows the place
 of that call, and only one whose block has failed knows the exception's class. So each worker stores these as it leaves.
@@ -36,12 +36,12 @@ KEYS = tuple(_key(kind, shard) for kind in (PAUSE, FAILURE) for shard in range(2
 
 
 def key_of(kind: bytes, name: str) -> bytes:
-    """Return the key that has this kind of cause for a throttle."""
+    """Return the key that stores this kind of cause for a throttle."""
     return _key(kind, _native.pause_shard_of(name.encode()))
 
 
 def save(native: _native.Node, role: Role, read_reports: Callable[[], Iterable[Report]]) -> None:
-    """Store what this worker knows of the throttles that are blocked now. A guest does not delay its end for that."""
+    """Store what this worker knows of the blocked throttles. A guest skips this, so that its exit is not delayed."""
     if role.is_guest:
         return
     now_ms = _native.wall_ms()

@@ -1,10 +1,10 @@
-"""Keeps the pauses, breakers, rates and quotas of throttles through a reload in which no old worker meets a new one.
+"""Preserves the pauses, breakers, rates and quotas of throttles across a reload in which workers don't overlap.
 
 The deciding worker stores them as one set value before each handoff, so the snapshot or the journal carries them over.
 Each process reads that value before it first uses a throttle. An outdated copy is harmless, since the engine merges it.
 Pauses must outlast a crash too, so they have further keys (_throttles/_saved_pauses.py).
 
-Set values go to the hosts that stay, but any host may start first. So each worker also leaves its copy in a file.
+Set values are handed to the hosts that stay, but any host may start first. So each worker also saves a copy in a file.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ KEY = b"(peerage.throttles)=1"
 PAUSE_INDEX_KEY = b"(peerage.throttles)=pauses.1"
 PAUSE_KEYS = tuple(b"%s.%02x" % (PAUSE_INDEX_KEY, shard) for shard in range(256))
 
-SAVED_AT = struct.Struct(">Q")  # the wall clock in ms, before the engine's bytes
+SAVED_AT = struct.Struct(">Q")  # the wall-clock time in ms, which precedes the engine's bytes
 
 _has_quota = False
 
@@ -39,7 +39,7 @@ def note_quota() -> None:
 
 
 def save(native: _native.Node, role: Role) -> None:
-    """Store what the throttles must remember, if this worker decides for them."""
+    """Store the throttles' persistent state, if this worker is the one that decides for them."""
     if role.is_guest and not _decides_quota(native):
         return
     if (saved := _native.save_throttles(native)) is None:
@@ -57,7 +57,7 @@ def save(native: _native.Node, role: Role) -> None:
 def _decides_quota(native: _native.Node) -> bool:
     """Return whether this node decides for a throttle with a quota.
 
-    A guest decides only while no worker runs. Saving may delay its end, which only a quota is worth.
+    A guest decides only while no worker runs. Saving may delay its exit, which only a quota justifies.
     """
     return _has_quota and any(row["decides"] for row in _native.throttle_rows(native))
 
@@ -77,7 +77,7 @@ def read_files(native: _native.Node, places: list[SnapshotFiles]) -> list[Path]:
     """Give the engine this host's copies, and return the files that it has merged."""
     merged = []
     for files in places:
-        with contextlib.suppress(OSError):  # whoever opens the snapshots reports it
+        with contextlib.suppress(OSError):  # the code that opens the snapshots reports the error
             for path in files.find(THROTTLES):
                 with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
                     if problem := native.restore(file.fileno(), False, False):
@@ -88,7 +88,7 @@ def read_files(native: _native.Node, places: list[SnapshotFiles]) -> list[Path]:
 
 
 def write_file(native: _native.Node, role: Role, places: list[SnapshotFiles]) -> None:
-    """Replace this host's copies by one that includes them. Workers that do so at the same time leave one each."""
+    """Merge this host's copies into one new file. Workers that do so concurrently leave one file each."""
     if role.is_guest and not (_has_quota or _native.pause_shards(native)[0]):
         return
     files = max(places, key=lambda place: place.is_durable)

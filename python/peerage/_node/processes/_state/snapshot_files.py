@@ -2,16 +2,16 @@
 
     FLEET.MASTER.RANDOM.partial     being written
     FLEET.MASTER.RANDOM.snapshot    complete
-    FLEET.MASTER.guests.journal     the writes since, of a worker that steps back or a guest of release 0.2.0
+    FLEET.MASTER.guests.journal     the later writes of a worker that steps back, or of a guest of release 0.2.0
     FLEET.MASTER.TAG.journal        a sentinel of the journal (journal_folder.py)
-    FLEET.MASTER.RANDOM.rejected    of no use to the last worker that tried; kept until the next snapshot
+    FLEET.MASTER.RANDOM.rejected    the last worker that tried could not restore it; kept until the next snapshot
     FLEET.MASTER.last.hosts         the other hosts at the last stop (host_files.py)
-    FLEET.MASTER.last.listed        which hosts of PEERS have had a worker, and how they have gone
+    FLEET.MASTER.last.listed        which hosts of PEERS have had a worker, and how they have left
     FLEET.MASTER.RANDOM.throttles   the throttles of the fleet, as a worker knew them when it left (saved_throttles.py)
     FLEET.MASTER.RANDOM.spares      set values that a worker has also handed off
     witness.any.RANDOM.partial      empty; releases up to 0.8.0 remove it as abandoned, which voids those spares
 
-A file counts while the process MASTER lives; in a state directory that is "any". Writers and claimers hold `flock`
+A file is valid while the process MASTER lives; in a state directory, MASTER is "any". Writers and claimers hold `flock`
 on the files themselves, so a crash leaves no lock behind.
 """
 
@@ -45,7 +45,7 @@ SUFFIXES = SNAPSHOT, HOSTS, LISTED, SPARES, THROTTLES, ".partial", ".journal", "
 WAIT_S = 20.0  # the longest wait for another process's lock; servers commonly kill a worker after 30 s
 POLL_S = 0.005
 ABANDONED_S = 600.0  # the age at which a partial file counts as abandoned
-REVOKED_S = 2  # the modification time of a file that could not be set aside
+REVOKED_S = 2  # this modification time marks a file that could not be renamed to .rejected
 
 Opened = dict[Path, int]  # the descriptor of each open file
 
@@ -60,7 +60,7 @@ class PartialSnapshot:
         self._is_durable = is_durable
 
     def complete(self) -> Path:
-        """Give the file its final name, by which readers find it, and return that."""
+        """Give the file its final name, by which readers find it, and return that path."""
         if self._is_durable:
             os.fsync(self.fd)
         if self._final.suffix == SPARES:
@@ -109,7 +109,7 @@ class SnapshotFiles:
         return [path for path in self.find(".partial", ".snapshot", ".journal") if not _is_sentinel(path)]
 
     def has_snapshots(self) -> bool:
-        with contextlib.suppress(OSError):  # whoever opens them reports it
+        with contextlib.suppress(OSError):  # the code that opens the snapshots reports the error
             return any(path.suffix == ".snapshot" for path in self.pending())
         return False
 
@@ -132,7 +132,7 @@ class SnapshotFiles:
 
     def _is_abandoned(self, path: Path) -> bool:
         fleet, master = path.name.split(".")[:2]
-        if not self.is_durable:  # no wait for this fleet's files, or a restarted container would restore them
+        if not self.is_durable:  # don't wait for this fleet's files, or a restarted container would restore them
             if fleet in self._fleets:
                 return has_ended(master, patience_s=0)
             return has_ended(master)
@@ -149,7 +149,7 @@ class SnapshotFiles:
         if not _is_sentinel(path) or not tag.isalnum():
             return
         sentinels = list(self.folder.glob(f"*.*.{tag}.journal"))
-        # After a rotation, one master has a sentinel for each secret.
+        # After a secret rotation, one master has a sentinel for each secret.
         same_master = [other for other in sentinels if other.name.split(".")[1] == master]
         self.remove(same_master)
         if sentinels == same_master:
@@ -182,7 +182,7 @@ class SnapshotFiles:
     def claim_spares(self) -> Iterator[tuple[Path, int]]:
         """Open each file of spares that no other process claims, and remove it after its use.
 
-        It is only removed if an earlier release has run here since, whose deletes by pattern don't revoke spares."""
+        A file is removed unread if an earlier release has run here since, whose pattern deletes don't revoke spares."""
         for path in self.find(SPARES):
             with contextlib.suppress(BlockingIOError, FileNotFoundError), _locked(path, exclusively=True) as fd:
                 if _witness_of(path).exists():
@@ -192,8 +192,8 @@ class SnapshotFiles:
     def restore(self, native: _native.Node, opened: Opened) -> None:
         """Merge all of the files into the node, or none: one may hold the tombstones for the values in another.
 
-        The oldest is merged first, because a tombstone from beyond the horizon deletes what is there, but does not
-        stay."""
+        The oldest is merged first, because a tombstone older than the horizon (tombstone retention) deletes the present
+        value, but is not kept."""
         if opened and not os.access(self.folder, os.W_OK, effective_ids=True):
             raise PermissionError("the directory is not writable")
         if any(os.fstat(fd).st_mtime == REVOKED_S for fd in opened.values()):
@@ -269,7 +269,7 @@ class SnapshotFiles:
             if not _is_sentinel(path):
                 try:
                     path.replace(path.with_suffix(".rejected"))
-                except PermissionError:  # its owner may still set the time
+                except PermissionError:  # the file's owner may still set its timestamp
                     os.utime(path, (REVOKED_S, REVOKED_S), follow_symlinks=False)
                     raise
         if self.is_durable:
@@ -322,7 +322,7 @@ def _is_sentinel(path: Path) -> bool:
 
 @contextlib.contextmanager
 def _locked(path: Path, exclusively: bool) -> Iterator[int]:
-    fd = os.open(path, os.O_RDWR | os.O_NOFOLLOW)  # a file that can't be changed can't be used up
+    fd = os.open(path, os.O_RDWR | os.O_NOFOLLOW)  # a file that can't be changed can't be consumed
     try:
         fcntl.flock(fd, (fcntl.LOCK_EX if exclusively else fcntl.LOCK_SH) | fcntl.LOCK_NB)
         if not exclusively:

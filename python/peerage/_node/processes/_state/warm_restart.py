@@ -1,8 +1,8 @@
 """Starts and closes a native node so that its cache outlives it (docs/operate/restarts.md).
 
-On one host the engine's journal does that, and this module only opens it. Without one, and on several hosts, a node
-that has nobody to hand off to writes a snapshot, and the next owner claims it: it merges and removes it. A guest only
-borrows it: the file stays until its first write.
+On one host the engine's journal does that, and this module only opens it. Without a journal, and on several hosts, a
+node that has nobody to hand off to writes a snapshot. The next owner claims the snapshot: it merges and removes the
+file. A guest (client-only member) only borrows it: the file stays until the guest's first write.
 """
 
 from __future__ import annotations
@@ -45,8 +45,8 @@ from .successors import Successors
 log = logging.getLogger("peerage")
 
 DRAIN_S_MAX = 5.0  # the longest handoff, as in the engine, unless it goes to successors
-TAKEOVER_S = 3.0  # the wait until a worker that has claimed the snapshots owns their keys
-FILLING_S = 10.0  # the wait until the journal has what a guest has restored
+TAKEOVER_S = 3.0  # the longest wait until a worker that has claimed the snapshots owns their keys
+FILLING_S = 10.0  # the longest wait until the journal has what a guest has restored
 POLL_S = 0.005
 STEP_BACK_POLL_S = 0.05
 
@@ -58,8 +58,8 @@ class State(enum.Enum):
 
     STOPPED = enum.auto()
     RUNNING = enum.auto()
-    LOCKED_OUT = enum.auto()  # the guest could not read the snapshots, so it must not spoil them with its own
-    STEPPED_BACK = enum.auto()  # the worker claims no snapshot, which would die with it
+    LOCKED_OUT = enum.auto()  # the guest could not read the snapshots, so it must not add one of its own
+    STEPPED_BACK = enum.auto()  # the worker claims no snapshot, because that would be lost if it is killed
 
 
 class WarmRestart:
@@ -76,7 +76,7 @@ class WarmRestart:
         self._warn_once = functools.cache(log.warning)
         self._borrowed: set[Path] = set()
         self._journal: JournalFolder | None = None
-        self._master = ""  # the master with which the journal lives
+        self._master = ""  # the master process to which the journal is tied
         self._roster = Roster(places.settings)
         self._keeper = HeartbeatKeeper(native)
         self._step_back: StepBack | None = None  # while the state is STEPPED_BACK
@@ -84,15 +84,15 @@ class WarmRestart:
         self._stop_clock = StopClock(role)
         self._watches_stop = False  # a thread runs `_watch_stop`
         self._closing = greenlets.Wakeup()
-        self._early_leave: EarlyLeave | None = None  # once half of the graceful timeout has passed
-        self._successors: Successors | None = None  # of a worker that has a master
-        self._host_files: HostFiles | None = None  # of a worker that can save files
-        self._life_signs: LifeSigns | None = None  # of a worker, once it has started
+        self._early_leave: EarlyLeave | None = None  # set once half of the graceful timeout has passed
+        self._successors: Successors | None = None  # set in a worker that has a master
+        self._host_files: HostFiles | None = None  # set in a worker that can save files
+        self._life_signs: LifeSigns | None = None  # set in a worker, once it has started
         self._savers: list[Callable[[], None]] = []
         self.stranded: StrandedWrites | None = None
 
     def before_each_handoff(self, save: Callable[[], None]) -> None:
-        """Call a function that turns other state into set values, whatever begins the handoff. Any thread may do so."""
+        """Register a function that stores other state as set values before any handoff. Any thread may call it."""
         self._savers.append(save)
 
     def _save_other_state(self) -> None:
@@ -122,9 +122,9 @@ class WarmRestart:
     # -- the journal -----------------------------------------------------------------------------
 
     def _keep_journal(self, files: SnapshotFiles, master: str = "") -> None:
-        """Open the journal if that is possible now, and make its folder again if it has gone.
+        """Open the journal if that is possible now, and recreate its folder if that has been removed.
 
-        Another process may make the folder later, and a cleaner of /tmp may remove it. `master` is that of the
+        Another process may make the folder later, and a cleaner of /tmp may remove it. `master` is the master of the
         snapshots that a guest has restored."""
         if self._journal and os.path.exists(self._journal.path):
             return
@@ -144,7 +144,7 @@ class WarmRestart:
 
     def may_recover(self) -> bool:
         """Return whether this host has a journal of the fleet, which a start may have to read."""
-        with contextlib.suppress(OSError, _native.SettingError):  # the start reports it
+        with contextlib.suppress(OSError, _native.SettingError):  # the start reports the error
             self._choose_places()
             return any(JournalFolder(files, self._settings).has_files for files in self._places())
         return False
@@ -161,7 +161,7 @@ class WarmRestart:
         """Start the native node, and restore its cache.
 
         A worker restores before it joins, and the host's other workers wait for that. A guest joins first, because it
-        can't know before whether there are workers."""
+        can't know in advance whether there are workers."""
         process = self._role.process
         if process.kind == "worker" and not self._role.is_guest and self._places():
             self._keeper.start(self._watch)
@@ -201,7 +201,7 @@ class WarmRestart:
             self._native.start(demanded)
         self._state = State.RUNNING
         self._native.caught_up(self._epoch)
-        if not is_guest or self._custody().heir_epoch:  # beside workers, a guest asks them
+        if not is_guest or self._custody().heir_epoch:  # if workers are running, a guest asks them instead
             saved_throttles.read_files(self._native, places + self._choice.abandoned)
         self.catch_up()
         if places and is_guest and self._state is State.RUNNING and not self._borrowed:
@@ -263,7 +263,7 @@ class WarmRestart:
                     self._claim_all()
 
     def _show_life(self) -> None:
-        """Renew a worker's sign of life. One that has left early expects to be killed, and keeps none."""
+        """Refresh a worker's liveness file. A worker that has left early expects to be killed, so it keeps none."""
         if not self._life_signs and not self._role.is_guest:
             self._life_signs = LifeSigns(self._settings, self._native.address())
         if self._life_signs and (self._early_leave or self._role.is_guest):
@@ -282,7 +282,7 @@ class WarmRestart:
                 try:
                     with self._claimed(files):
                         pass
-                except OSError:  # descriptors are short, so the next `catch_up` tries again
+                except OSError:  # file descriptors have run out, so the next `catch_up` tries again
                     return
         self._epoch = epoch
         self._native.caught_up(epoch)
@@ -311,7 +311,7 @@ class WarmRestart:
                     log.info("Restored the cache from %s", files.folder)
 
     def _borrow(self, merged: Opened, master: str) -> None:
-        """Let a guest's first write remove the snapshots. The journal gets their entries before, since a guest may be
+        """Make a guest's first write remove the snapshots. The journal gets their entries first, since a guest may be
         killed."""
         self._keep_journal(self._places()[0], master)
         self._wait_while_owning(FILLING_S, lambda: self._custody().journal == JOURNAL_FILLING)
@@ -323,8 +323,8 @@ class WarmRestart:
     def _reporting(self, files: SnapshotFiles, *, can_retry: bool = False) -> Iterator[None]:
         """Log an error of the block, and go on without the snapshots.
 
-        A worker sets them aside, because its writes will outdate them. A guest leaves them, as its secret may be wrong.
-        With `can_retry`, a shortage of descriptors is raised instead, so that the next attempt finds the files.
+        A worker rejects them, because its writes will make them outdated. A guest leaves them, as its secret may be
+        wrong. With `can_retry`, a shortage of descriptors is raised instead, so that the next attempt finds the files.
         """
         try:
             yield
@@ -343,7 +343,7 @@ class WarmRestart:
     def _watch(self, heartbeat: Heartbeat) -> float:
         """Step back while the heartbeat is overdue and no journal has the entries. Return the time until the next call.
 
-        The heartbeat's thread calls it, and must not wait for a restore or a close."""
+        The heartbeat's thread calls this method, and must not wait for a restore or a close."""
         if self._lock.acquire(False):
             try:
                 if not self._is_stopped() and not self._early_leave:
@@ -374,7 +374,7 @@ class WarmRestart:
         self._step_back = self._step_back or StepBack(self._native, self._places())
         return self._step_back
 
-    # -- a stop beside open requests -------------------------------------------------------------
+    # -- a stop while requests are open ----------------------------------------------------------
 
     def _notice_stop(self) -> None:
         """Start the thread that protects the entries, if the server has told this worker to stop."""
@@ -385,13 +385,13 @@ class WarmRestart:
             self._watches_stop = True
             try:
                 greenlets.start_thread("early-leave", self._watch_stop)
-            except RuntimeError:  # no more threads
+            except RuntimeError:  # no thread can be started
                 self._watches_stop = False
 
     def _watch_stop(self) -> None:
         """Protect the entries from half of the graceful timeout on, until the node closes or outlives the stop.
 
-        A worker that has stepped back begins at once, because it may be killed before that time."""
+        A worker that has stepped back is protected at once, because it may be killed before that time."""
         clock = self._stop_clock
         while not self._closing.wait(STEP_BACK_POLL_S):
             with self._lock:
@@ -418,7 +418,7 @@ class WarmRestart:
             step_back.stop_being_guest()
 
     def _stay(self) -> None:
-        """Become an ordinary worker again, because the program has gone on after its server's stop."""
+        """Become an ordinary worker again, because the program has outlived its server."""
         self._watches_stop = False
         if self._early_leave:
             self._early_leave = None
@@ -446,7 +446,7 @@ class WarmRestart:
             self._save_other_state()
             if self.stranded and self._role.is_guest and drain_ms and self._state is not State.STOPPED:
                 self.stranded.await_handoff()
-        finally:  # also if a signal ends that wait
+        finally:  # even if a signal interrupts that wait
             try:
                 with self._keeper.kept():
                     self._close(drain_ms)
@@ -484,7 +484,7 @@ class WarmRestart:
                 if self._successors and state is State.RUNNING and drain_ms >= DRAIN_S_MAX * 1000:
                     self._successors.hand_off()
                 until = time.monotonic() + min(drain_ms / 1000, DRAIN_S_MAX)
-                is_kept = self._native.drain(_ms_left(until))  # by others, or by the journal
+                is_kept = self._native.drain(_ms_left(until))  # other workers or the journal have the entries
                 lasting = [files for files in writable if files.is_durable]
                 must_outlast_master = may_lose and lasting and is_last(self._native, places[0])
                 if may_lose and not lasting:
@@ -505,7 +505,7 @@ class WarmRestart:
             self._native.close(0 if is_kept or writable else _ms_left(until))
 
     def _may_lose(self, places: list[SnapshotFiles]) -> bool:
-        """Return whether the set values end with the server, unless another worker stays."""
+        """Return whether the set values are lost when the server stops, unless another worker stays."""
         return bool(places) and self._role.is_served and not places[0].is_durable and not self._has_redis
 
     def _guest_may_save(self, state: State) -> bool:
@@ -523,8 +523,8 @@ class WarmRestart:
     def _save(self, places: list[SnapshotFiles], until: float) -> None:
         """Close the native node, and write its snapshot to the first place that has room.
 
-        Whoever sees this node leave must find the file, and no write may come after the snapshot. So an empty file is
-        made in each place first."""
+        A worker that sees this node leave must find the file, and no write may come after the snapshot. So an empty
+        file is made in each place first."""
         problems: list[str] = []
         with contextlib.ExitStack() as stack:
             created = []
