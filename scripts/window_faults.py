@@ -46,7 +46,7 @@ USERS = [f"user{number}" for number in range(20)]
 
 
 class RereadingClients(Clients):
-    """Clients that read each session several times around a write, because a window shows only what was asked for."""
+    """Clients that reread each session around a write, as a window (shared-memory mirror) has only requested keys."""
 
     def _work(self, over: threading.Event) -> None:
         while not over.wait(self.random.expovariate(20)):
@@ -99,7 +99,7 @@ class OneHostFaults(Faults):
         return {kind: sum(stats.get(f"{kind}_window", 0) for stats in self.stats.values()) for kind in ANSWERS}
 
     def _log_in(self) -> None:
-        """Set the sessions of all users, and read them often enough for the windows to show them."""
+        """Set the sessions of all users, and read them often enough to get them into the windows."""
         self.running[0]("call", "logins", "set_many", dict.fromkeys(USERS, "in"))
         for worker in self.running.values():
             worker("call", "logins", "get_many", USERS)
@@ -127,7 +127,7 @@ class OneHostFaults(Faults):
         self._log_out(list(self.running.values()))
 
     def recovery(self, period: Period) -> None:
-        """Kill all workers. Their successors are asked as soon as they have started, while they read the journal."""
+        """Kill all workers, and query their successors as soon as they have started, while they read the journal."""
         period.first_side = bits(NODES)
         workers = self._withdraw(NODES)
         self.clients.wait()

@@ -1,7 +1,8 @@
 """Compares the net gain that `peerage explain` reports with the measured difference, with and without the cache.
 
-A Django process on PostgreSQL calls each function in both ways, in turns, and writes now and then. The estimate should
-be within a quarter of the difference for a function that pays, and negative for the others.
+A Django process on PostgreSQL calls each function alternately with and without the cache, and writes now and then. The
+estimate should be within a quarter of the difference for a function that benefits from caching, and negative for the
+others.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from rig import output_of, postgres
 from .measure import Row, Size
 from .rivals import Missing, free_port
 
-USERS, CALLS = 20, 30  # the calls of one turn
+USERS, CALLS = 20, 30  # CALLS is the number of calls in one turn
 SCHEMA = f"""
     CREATE TABLE person (id int PRIMARY KEY);
     CREATE TABLE note (id serial PRIMARY KEY, person_id int REFERENCES person, text text);

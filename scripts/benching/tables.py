@@ -1,5 +1,5 @@
-"""The tables of figures in README.md and docs/dev/PERFORMANCE.md. A page asks for one by the comment
-`<!-- figures: NAME -->`, and `<!-- end -->` follows it."""
+"""Generates the tables of figures in README.md and docs/dev/PERFORMANCE.md. A page requests a table with the comment
+`<!-- figures: NAME -->`, followed by `<!-- end -->`."""
 
 from __future__ import annotations
 
@@ -45,13 +45,13 @@ UNITS = {
 
 
 class Table(NamedTuple):
-    """`columns` maps a heading to a contender of the row, to "ratio", "p99", "against" or "rival", or to
-    "/CONTENDER" for the ratio to that one. With "PATTERN:" before it, the cell comes from another row: the pattern with
-    the line's name in place of {}."""
+    """`columns` maps a heading to a contender of the row, to "ratio", "p99", "against" or "rival", or to "/CONTENDER"
+    for the ratio to that contender. With the prefix "PATTERN:", the cell comes from the row whose name is the pattern
+    with the line's name in place of {}."""
 
     only: str  # the arguments of `bench.py --only` that measure it
     columns: dict[str, str]
-    lines: dict[str, str]  # label: the name of the row
+    lines: dict[str, str]  # maps each line's label to the name of its row
 
 
 def beside(*others: str) -> dict[str, str]:
@@ -102,7 +102,7 @@ COALESCING = {
     "median latency": "coalescing_p50",
     "99th percentile": "coalescing_p99",
 }
-# The README compares each row with the best of these that it has.
+# The README compares each row with the best of these rivals that the row has measured.
 RIVALS = "cachebox", "cachetools", "hishel SQLite", "hishel Redis", "django-redis", "django-vcache", "diskcache"
 
 TABLES = {
@@ -377,7 +377,7 @@ def cell(row: dict[str, Any], who: str) -> str:
 
 
 def sources(table: Table, name: str, figures: Figures) -> Iterator[tuple[dict[str, Any], str]]:
-    """The row and the contender of each cell of a line."""
+    """Yield the row and the contender for each cell of a line."""
     for column in table.columns.values():
         pattern, _, who = column.rpartition(":")
         yield figures.get((pattern or "{}").format(name), {}), who
@@ -403,7 +403,7 @@ def markdown(table: Table, figures: Figures, letters: dict[str, str]) -> str:
 
 
 def fill(page: str, figures: Figures) -> str:
-    """The page with all its tables of figures made anew."""
+    """Return the page with all its tables of figures regenerated."""
     uses = Counter(setup for table in TABLES.values() for setup in sorted(setups_of(table, figures)))
     setups = [setup for setup, _ in uses.most_common()]
     letters = dict(zip(setups, ascii_uppercase, strict=False))
@@ -418,6 +418,6 @@ def fill(page: str, figures: Figures) -> str:
 
 
 def pages() -> dict[Path, str]:
-    """What the pages should be, by the recorded figures."""
+    """Return the text that each page should have, according to the recorded figures."""
     docs = FILE.parent
     return {page: fill(page.read_text(), read()) for page in (docs / "PERFORMANCE.md", docs.parents[1] / "README.md")}

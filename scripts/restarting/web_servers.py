@@ -65,7 +65,7 @@ def is_granian_2() -> bool:
 
 
 class SiteServer:
-    """A web server process that can be reloaded, stopped and asked. It runs in the folder of its log."""
+    """A web server process that can be reloaded, stopped and queried. It runs in the folder of its log."""
 
     def __init__(self, command: str, port: int, env: Mapping[str, str], log: Path, workers: int) -> None:
         names = {
@@ -78,7 +78,7 @@ class SiteServer:
         }
         self._command = [word.format_map(names) for word in shlex.split(command)]
         self._port, self.env, self.log = port, {**env, "HOME": str(log.parent)}, log
-        self.pids: set[int] = set()  # of the workers that have answered
+        self.pids: set[int] = set()  # the workers that have answered
 
     def start(self) -> None:
         self.process = Process(self._command, self.env, self.log, cwd=self.log.parent, start_new_session=True)

@@ -3,7 +3,7 @@
 # starts its own fleet
 set -euo pipefail
 "$PYTHON" -m pip install pytest-timeout pytest-xdist awscrt elasticsearch 'pyjwt[crypto]' qdrant-client requests s3fs
-# s3fs lags behind the newest botocore, so it chooses that version, and boto3 takes the same.
+# s3fs lags behind the newest botocore, so s3fs chooses botocore's version, and boto3 is pinned to match.
 "$PYTHON" -m pip install "boto3==$("$PYTHON" -c 'import botocore; print(botocore.__version__)')"
 
 if command -v minio >/dev/null; then

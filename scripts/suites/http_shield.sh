@@ -4,7 +4,7 @@
 set -euo pipefail
 "$PYTHON" -m pip install pytest-timeout pytest-xdist gevent gunicorn h2 hypercorn uvicorn-worker django tornado
 
-# These need servers and SDKs that choose their own versions of the libraries. The part `web` runs them.
+# These tests need servers and SDKs that pin their own versions of the libraries. The part `web` runs them.
 left_out=(--ignore=tests/http/test_unedited_servers.py
     --deselect=tests/http/test_models_in_a_fleet.py::test_one_models_limit_or_outage_stops_no_other)
 

@@ -43,7 +43,7 @@ class Faults:
         self.cluster, self.clients, self.redis, self.longest_s = cluster, clients, redis, longest_s
         self.random = random.Random(clients.random.random())
         self.running: dict[int, Worker] = {}
-        self.first_value = 1  # lower values were written by an earlier fleet, and may be in Redis alone
+        self.first_value = 1  # lower values were written by an earlier fleet, and may exist only in Redis
         self.old = set(sorted(NODES, key=lambda node: node % self.per_host)[:old_count])  # spread over the hosts
         clients.blind = self.old if old_count < len(NODES) else set()
 
@@ -77,8 +77,7 @@ class Faults:
     def _length_s(self) -> float:
         """Draw the duration of a fault.
 
-        Half of the durations are of any order of magnitude from 0.1 s. The others are mostly long enough to change the
-        members.
+        Half of the durations are log-uniform from 0.1 s. The others are mostly long enough to change the membership.
         """
         share = self.random.random()
         return self.random.choice([0.1 * (self.longest_s / 0.1) ** share, self.longest_s * share])
@@ -177,7 +176,7 @@ class Faults:
             time.sleep(self._length_s())
 
     def kill_hosts(self, period: Period) -> None:
-        """Kill all workers amid their calls, once they say that this would lose nothing, and start them again."""
+        """Kill all workers during their calls, once they report that this would lose nothing, and start them again."""
         workers = list(self.running.values())
         until(lambda: {worker("stats")["journal_state"] for worker in workers} == {1}, 180, "a journal never filled")
         with stalled(self._withdraw(NODES)):
@@ -257,7 +256,7 @@ class Faults:
     def redis_cold_start(self, period: Period) -> None:
         """Kill all workers and start a new fleet, which has only what Redis has.
 
-        Values may be lost, but no old one may return.
+        Values may be lost, but no outdated value may return.
         """
         workers = self._withdraw(NODES)
         self.clients.wait()

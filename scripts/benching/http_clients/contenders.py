@@ -1,4 +1,4 @@
-"""The clients that are compared. Each cache obeys the upstream's headers, and otherwise has its defaults."""
+"""Builds the clients that are compared. Each cache obeys the upstream's headers, and otherwise uses its defaults."""
 
 from __future__ import annotations
 

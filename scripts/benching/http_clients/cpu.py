@@ -1,4 +1,4 @@
-"""The CPU time of a request, in all workers and in Redis together."""
+"""Measures the CPU time of a request, summed over all workers and Redis."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The clients of urllib3 and aiohttp, which `peerage.http.upstream` covers, behind the `request` of the others."""
+"""Wraps urllib3 and aiohttp, which `peerage.http.upstream` covers, in the `request` method of the other clients."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 import peerage.http
 from peerage._adapters.http.urls import target_of
 
-Send = Callable[[str, str], int]  # from a method and a URL to a status
+Send = Callable[[str, str], int]  # takes a method and a URL, and returns the status
 
 
 class Client:

@@ -1,4 +1,4 @@
-"""What reaches the upstream and the visitors in a stampede, a ban and a hang. Lower is better in each row."""
+"""Measures what the upstream and the visitors see in a stampede, a ban and a hang. Lower is better in each row."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .worker import TIMEOUT_S, WORKERS, Outcome, Site, Visit, site
 
 CROWD = 32
 FEEDS = 10
-GAP_S = 0.025  # between the visitors of a steady stream
+GAP_S = 0.025  # the time between the visitors of a steady stream
 WAITED_S = TIMEOUT_S / 3
 
 LABELS = {
@@ -43,7 +43,7 @@ def http_clients_traffic(size: Size) -> Iterator[Row]:
                 others: dict[str, float] = dict(counts)
                 ours = others.pop("ours")
                 best = best_of({who: count for who, count in others.items() if not who.startswith("ours")})
-                ratio = None if others[best] else ours + 1  # a baseline of zero must still order the runs
+                ratio = None if others[best] else ours + 1  # keeps runs comparable when the baseline is zero
                 yield Row(f"http_clients_traffic_{name}", "requests", ours, others, best, ratio_is=ratio)
 
 

@@ -1,4 +1,4 @@
-"""The workers, each of which has a client of every contender. `site` starts them, and `main` is their program."""
+"""Runs the workers, each with a client of every contender. `site` starts them, and `main` is their program."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Visit(NamedTuple):
 class Outcome(NamedTuple):
     status: int  # 0 after an exception
     took_s: float
-    beginning: str  # of the body
+    beginning: str  # the first characters of the body
 
 
 class Site(NamedTuple):
@@ -48,7 +48,7 @@ class Site(NamedTuple):
 
 @contextlib.contextmanager
 def site(size: Size, options: str) -> Iterator[Site]:
-    """`options` is a key of `OPTIONS`."""
+    """Start Redis, the upstream and the workers. `options` is a key of `OPTIONS`."""
     import aiohttp_client_cache  # noqa: F401 (if a rival is missing, nothing starts)
     import cachecontrol  # noqa: F401
     import hishel  # noqa: F401
@@ -97,7 +97,7 @@ class Clients:
 
 def main() -> None:
     logging.disable(logging.ERROR)  # the caches log each failure of the upstream
-    threading.excepthook = lambda _: None  # so do the threads in which requests-cache revalidates
+    threading.excepthook = lambda _: None  # silences the threads in which requests-cache revalidates
     peers = peerage.Peers.from_env()
     clients = Clients(peers)
     commands: dict[str, Callable[..., object]] = {

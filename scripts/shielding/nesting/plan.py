@@ -1,4 +1,4 @@
-"""Draws a seed's functions and steps, and says what each call gives without a cache."""
+"""Generates random functions and steps from a seed, and computes what each call would return without a cache."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ VISITORS = [{"tenant": tenant, "user": user} for tenant in TENANTS for user in (
 class Function(NamedTuple):
     """One cached function of a plan.
 
-    Its result shows its row, its source, the visitor as far as its cache varies, and its inner results.
+    Its result contains its row, its source, the parts of the visitor that its cache varies on, and its inner results.
     """
 
     name: str
@@ -68,8 +68,8 @@ class Function(NamedTuple):
 
 class Step(NamedTuple):
     worker: int
-    # call, refresh, ask_database or ask_missing. Or one of the open transaction: call_inside, write, invalidate,
-    # invalidate_text, commit or rollback
+    # The verb is call, refresh, ask_database or ask_missing. Within the open transaction, it is call_inside, write,
+    # invalidate, invalidate_text, commit or rollback.
     verb: str
     function: str = ""
     item: int = 0
@@ -105,7 +105,7 @@ class Plan:
         if cache == "users" and (
             SOURCES.get(source) == "tenant" or any(each.reads_database_of_tenant for each in inner)
         ):
-            cache = "both" if self._fleet.has_older_worker else cache  # 0.14.0 takes any `vary` for the tenant
+            cache = "both" if self._fleet.has_older_worker else cache  # 0.14.0 assumes any `vary` covers the tenant
         if self._fleet.has_older_worker and kinds[-1] == "get_or_load" and source:
             kinds.pop()
         if cache == "plain" and not (self.is_async or source or any(each.has_source for each in inner)):
