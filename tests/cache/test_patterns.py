@@ -1,4 +1,4 @@
-"""Listing and deleting keys by pattern."""
+"""Tests listing and deleting keys by pattern."""
 
 import asyncio
 import contextlib
@@ -44,7 +44,8 @@ def test_many_stars_do_not_backtrack():
 
 @pytest.mark.slow
 def test_the_memory_of_a_delete_does_not_grow_with_its_keys(peers, monkeypatch):
-    cache = peers.cache("c", transactions=False)  # for a later commit, an aware cache keeps its last invalidations
+    # A transaction-aware cache would keep its last invalidations for a later commit.
+    cache = peers.cache("c", transactions=False)
 
     def peak_bytes(count):
         cache.set_many({f"user:{number}": 0 for number in range(count)})
@@ -56,7 +57,8 @@ def test_the_memory_of_a_delete_does_not_grow_with_its_keys(peers, monkeypatch):
             tracemalloc.stop()
 
     monkeypatch.setattr(search, "COUNTED_MAX", 1000)
-    # Imports count too, and so does the rare rebuild of Python's table of interned strings. Neither comes twice.
+    # Imports raise the peak too, and so does the rare rebuild of Python's table of interned strings. Neither happens
+    # twice, so the lower of two peaks counts.
     assert min(peak_bytes(50_000), peak_bytes(50_000)) < 2 * min(peak_bytes(5000), peak_bytes(5000))
 
 

@@ -1,4 +1,4 @@
-"""Where a precaution costs a program hits or time, peerage names the cause, and the way out that it names works."""
+"""Where a precaution costs a program hits or time, peerage names the cause and a fix, and that fix works."""
 
 import pytest
 from rig import output_of

@@ -27,7 +27,7 @@ def cases(table):
 
 # -- transactions and rows -------------------------------------------------------------------------------
 
-# Each of these defines `read`, `write`, `load` and `transaction`, for one product with the price 10.
+# Each of these programs defines `read`, `write`, `load` and `transaction`, for one product with the price 10.
 DJANGO = """
 import django, django.conf, django.core.handlers.base
 django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
@@ -466,7 +466,7 @@ runs = itertools.count()
 count = peerage.cache().cached(name="count", dependent=True)(lambda: next(runs))
 assert count() != count()"""
 NAMES_UPSTREAM = "import peerage.http; peerage.http.upstream('https://api.example.test')"
-# It observes without the hooks below, which the same change would break.
+# This code starts observing without the hooks in `_hooks.ALL`, which the same change to a library would break.
 OBSERVES = "from peerage.http._observing import hooks; hooks._hooks.ALL = (); hooks.switch(is_on=True)"
 OTHERS = [
     ("aiohttp.observing", OBSERVES, "import aiohttp; del aiohttp.ClientMiddlewareType"),

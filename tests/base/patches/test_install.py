@@ -51,7 +51,7 @@ def test_a_failed_patch_is_taken_back_and_logged_once(caplog):
         (coroutine, plain, (), False),
         (plain, coroutine, (), False),
         (plain, plain, ("fields",), False),
-        # Other libraries have wrapped these.
+        # These cases stand for functions that other libraries have wrapped.
         (lambda *args, **kwargs: None, plain, ("fields",), True),
         (functools.wraps(coroutine)(lambda self: coroutine(self)), coroutine, (), True),
     ],

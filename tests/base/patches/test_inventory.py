@@ -12,11 +12,11 @@ from peerage._node.processes._servers import SERVERS
 from peerage._peers.plugins import whole_catalog
 
 CATALOG = whole_catalog()
-OF_NAMES = {name for name in CATALOG if name.endswith(".names")}  # these only read, and share one mechanism
+OF_NAMES = {name for name in CATALOG if name.endswith(".names")}  # these patches only read, and share one mechanism
 ROOT = Path(__file__).resolve().parents[3]
 PACKAGE = ROOT / "python/peerage"
 
-# The calls by which libraries and the interpreter take a lasting callback.
+# Matches the calls that register a lasting callback with a library or with the interpreter.
 REGISTERING = re.compile(
     r".*signal.*\.connect|.*\.(listen|listens_for|base_listen|Finalize|addSystemEventTrigger|add_signal_handler)|receiver"
     r"|signal\.(signal|set_wakeup_fd)|threading\.(_register_atexit|set\w+)|sys\.(set\w+|addaudithook|monitoring\..*)"
@@ -24,7 +24,8 @@ REGISTERING = re.compile(
     r"|_native\.Node\.guard_\w+|(mock\.)?patch(\.object)?"
 )
 LOOKED_UP = re.compile(r"sys\.modules|importlib\.import_module\(|pkgutil\.resolve_name\(|_module\(")
-# Changes that end with their call, concern only peerage, or are described under "What is not a patch" in the manual.
+# These changes are no patches: they end with their call, concern only peerage, or are described under "What is not a
+# patch" in the manual.
 NO_PATCHES = {
     "_base/patches/__init__.py": {"signal.connect"},
     "_databases/sqlalchemy/transactions.py": {"context.post_exec"},
@@ -41,7 +42,7 @@ NO_PATCHES = {
 
 
 def outside_of_install(scope):
-    """Return the nodes of a scope, without the blocks of `install`."""
+    """Return the AST nodes of a scope, except those inside an `install` block."""
     nodes = [scope]
     for node in nodes:
         if not (type(node) is ast.With and any("install(" in ast.unparse(item) for item in node.items)):
@@ -50,7 +51,7 @@ def outside_of_install(scope):
 
 
 def dotted(node):
-    """Return a name such as `a.b.c`. It is like `ast.unparse`, which would make the test slow."""
+    """Return a dotted name such as `a.b.c`. `ast.unparse` does that too, but would make the test slow."""
     if type(node) is ast.Attribute:
         return f"{dotted(node.value)}.{node.attr}"
     if type(node) is ast.Call:

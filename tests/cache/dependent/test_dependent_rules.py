@@ -1,4 +1,4 @@
-"""With `dependent=True`, a result follows the cached results that it has used. These tests need no other process."""
+"""With `dependent=True`, a result depends on the cached results that it has used. These tests need no other process."""
 
 import asyncio
 import collections
@@ -102,7 +102,7 @@ def test_lists_follow_and_are_followed(shop):
         shop.prices[pk] = 5
         prices.invalidate([pk])
         assert totals([7, 8])[8][pk] == 5
-    prices.invalidate([3])  # it was absent
+    prices.invalidate([3])  # id 3 had no price
     outer = shop.outer(lambda pk: totals([7]))
     outer(1), prices.invalidate([3]), outer(1), outer(1)
     assert shop.runs == 2

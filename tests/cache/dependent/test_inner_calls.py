@@ -1,4 +1,4 @@
-"""A dependent result follows an inner call that leaves no entry, and one whose function is defined late."""
+"""A dependent result tracks an inner call that stores no entry, and an inner call whose function is defined late."""
 
 import collections
 import contextlib
@@ -13,7 +13,7 @@ KINDS = ["cached", "cached_many", "get_or_load"]
 
 
 def inner_of(cache, kind, body, **options):
-    """Return a call of `body` through the cache, and the invalidation of that call."""
+    """Return two functions: one calls `body` through the cache, and the other invalidates that call."""
     if kind == "get_or_load":
         return lambda: cache.get_or_load("inner", body, **options), lambda: cache.delete("inner")
     if kind == "cached":
@@ -48,7 +48,7 @@ def test_an_inner_result_with_too_many_tags_is_not_outlived(peers, kind, caplog)
     cache, prices = peers.cache(ttl="1h"), [1]
     inner, _ = inner_of(cache, kind, lambda: peerage.Loaded(prices[0], tags=list("abcdefgh")))
     outer = cache.cached(name="outer", dependent=True)(lambda pk: inner())
-    assert [outer(1), outer(2)] == [1, 1]  # the second finds the note that the inner result is not shared
+    assert [outer(1), outer(2)] == [1, 1]  # the second call finds a note that the inner result is not shared
     prices[0] = 2
     cache.invalidate_tag("h")
     assert [outer(1), outer(2)] == [2, 2] and "whose tags it can't track" in caplog.text

@@ -74,7 +74,7 @@ def test_a_result_that_is_not_stored_leaves_none_above_it(cache):
 
 @pytest.mark.parametrize("seed", range(5))
 def test_a_drawn_chain_runs_exactly_when_a_model_says(cache, seed):
-    """Each level calls the one below. Time moves in steps that end no result within a second of a call."""
+    """Each level calls the one below. The time steps are such that no result expires within a second of a call."""
     draw, ran, now = random.Random(seed), [], 0
     ttls = [draw.choice([15, 45, 305, DAY_S]) for _ in range(4)]
     declared = [draw.random() < 0.3 for _ in ttls]

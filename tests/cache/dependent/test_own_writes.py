@@ -1,4 +1,7 @@
-"""A run that invalidates a result which it uses is never stored, and the log says so. A race is not logged."""
+"""If a run invalidates a result that it uses, its own result is never stored, and the log says so.
+
+A race is not logged.
+"""
 
 import asyncio
 import contextvars
@@ -11,7 +14,7 @@ import peerage.testing
 
 pytestmark = pytest.mark.quick
 
-# Each of these gets the inner function and its cache, which also has the loaded keys "key" and "part".
+# Each of these writes gets the inner function and its cache. That cache also has the loaded keys "key" and "part".
 WRITES = {
     "invalidate": lambda inner, _: inner.invalidate(1),
     "invalidate_all": lambda inner, _: inner.invalidate_all(),
@@ -37,7 +40,7 @@ ASYNC_WRITES = {
 
 
 def alone_and_in_a_fleet(writes):
-    """With peers, a refresh takes another path, and so does a tag."""
+    """Run a test on a lone node for each write. Refresh and tag also run in a fleet, where they take other paths."""
     cases = [*((write, "alone") for write in writes), ("refresh", "fleet"), ("tag", "fleet")]
     return pytest.mark.parametrize(("write", "node"), cases, indirect=["node"])
 

@@ -1,4 +1,4 @@
-"""Without `expected=`, an exception that states an answer is one, for `stale` and for a throttle's breaker."""
+"""Without `expected=`, an exception such as "not found" counts as an answer for `stale` and a throttle's breaker."""
 
 import asyncio
 import builtins

@@ -1,4 +1,4 @@
-"""Each guarantee of docs/concepts/guarantees.md, with an upstream whose runs the test ends one by one."""
+"""Tests each guarantee of docs/concepts/guarantees.md, with an upstream whose runs the test finishes one by one."""
 
 import asyncio
 import contextlib
@@ -70,7 +70,7 @@ def in_thread(function, *arguments):
 
 
 class Key(Upstream):
-    """One key of a new function. The first node owns it, and the last one calls it by default."""
+    """One key of a new cached function. The first node owns the key, and by default the last node makes the calls."""
 
     def __init__(self, nodes, loop=None, **options):
         super().__init__()
@@ -92,7 +92,7 @@ class Key(Upstream):
         return self.start(*how, **where).result(WAIT_S)
 
     def hang(self, *how, **where):
-        """Start a call, and return it with its run."""
+        """Start a call, wait until its run hangs in the upstream, and return the call and the run."""
         count = len(self.runs)
         call = self.start(*how, **where)
         until(lambda: len(self.runs) > count)
@@ -394,7 +394,7 @@ def test_one_run_also_after_a_list_has_failed_because_of_another_id(three, at):
     until(lambda: upstream.runs)
     before = joined()
     in_thread(functions[0], [1], upstream.name)
-    until(lambda: joined() >= before + 2)  # a list first asks without waiting
+    until(lambda: joined() >= before + 2)  # `cached_many` joins twice: it first asks without waiting
     upstream.runs[0].set_result(KeyError(2))
     until(lambda: len(upstream.runs) == 2)
     before = joined()

@@ -1,4 +1,7 @@
-"""What travels of an exception that holds other exceptions, or the requests and responses of an HTTP client."""
+"""Tests which parts of an exception reach other workers.
+
+These exceptions hold other exceptions, or the requests and responses of an HTTP client.
+"""
 
 import asyncio
 import builtins
@@ -42,7 +45,7 @@ def upstream():
 
 @pytest.fixture
 def patient(monkeypatch):
-    """A body that is sent at once arrives in time, also on a busy machine."""
+    """Raise the time limit for reading a body, so that a prompt body arrives in time even on a busy machine."""
     monkeypatch.setattr(bodies, "WAIT_S", 60)
 
 
@@ -225,7 +228,7 @@ def places_in(container):
 
 
 def mutated(encoded, chance):
-    """Return an encoded exception with a changed byte, or with one part in the place of another."""
+    """Return an encoded exception in which one byte is changed, or one part replaces another."""
     if chance.random() < 0.2:
         at = chance.randrange(len(encoded))
         return encoded[:at] + chance.randbytes(chance.randrange(3)) + encoded[at + 1 :]

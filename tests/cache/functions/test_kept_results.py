@@ -1,6 +1,6 @@
-"""Hot results stay unpacked, and each caller still gets its own.
+"""Hot results are kept in deserialized form, and each caller still gets its own copy.
 
-PEERAGE_TEST_SEEDS=20000 and KEPT_HITS=1000000 make long runs.
+Set PEERAGE_TEST_SEEDS=20000 and KEPT_HITS=1000000 for long runs.
 """
 
 import asyncio
@@ -28,7 +28,7 @@ from peerage._native import decode, encode
 
 pytestmark = pytest.mark.quick
 
-HOT = 300  # after so many hits, a result is not kept with a chance of 1 in 10**17
+HOT = 300  # after this many hits, the chance that a result is still not kept is 1 in 10**17
 
 
 def rows(mark="row"):
@@ -140,7 +140,7 @@ def test_small_values_and_pickles_are_not_kept(peers, cache):
 
 
 def test_few_results_that_are_hit_once_are_kept(peers, cache):
-    """Nor those that replace a hot one."""
+    """This also holds for results that replace a hot result."""
     cache.set("a", rows())
     heat(lambda: cache.get("a"))
     kept = 0
@@ -275,7 +275,7 @@ def test_a_copy_is_collected_in_a_cycle(cache):
 
 
 def test_hits_leak_nothing():
-    peers = peerage.Peers(cache_bytes=1 << 20)  # too small for all that is hot
+    peers = peerage.Peers(cache_bytes=1 << 20)  # too small for all the hot results
     cached = peers.cache().cached(random_results.result_of)
 
     def held_after(hits):
@@ -287,7 +287,7 @@ def test_hits_leak_nothing():
         cached(0)
         # A caller remembers its last 10,000 invalidations, if an earlier test has needed that.
         own_invalidations.mine.set(None)
-        # Python's cache of attributes holds on to some thousand names.
+        # Python's type attribute cache keeps a few thousand names alive.
         (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
         gc.collect()
         return sys.getallocatedblocks() + sum(map(sys.getrefcount, (Record, Model, Pair, Colour.RED, random_results)))

@@ -1,4 +1,4 @@
-"""Each cure of a verdict is advised where it fits, and then brings hits. Those for tables are in slices/."""
+"""A diagnosis advises each fix where it fits, and the fix then brings hits. slices/ tests the fixes for tables."""
 
 import contextlib
 import dataclasses
@@ -44,7 +44,7 @@ def row_of(peers, name):
 
 @pytest.fixture
 def tried(peers):
-    """Return a function that caches a function, lets `call` use it with rising numbers, and returns its row."""
+    """Return a function that caches a function, passes it to `call` with rising numbers, and returns its usage row."""
 
     def run(call=lambda f, n: f(), function=search, *, peers=peers, vary=(), **options):
         name = f"f{next(numbers)}"

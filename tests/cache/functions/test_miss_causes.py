@@ -1,4 +1,4 @@
-"""One process finds out why a function misses, however that is called or invalidated, or fails to store a result."""
+"""One process diagnoses why a function misses, however the function is called, is invalidated or fails to store."""
 
 import asyncio
 import dataclasses
@@ -216,7 +216,7 @@ def test_timing_asks_the_application_for_nothing_and_ends_by_itself(peers):
     for _ in range(1000):
         cached("a")
     assert next(asked) == before + 1001
-    for _ in range(20):  # each step of the figures has a few more calls timed
+    for _ in range(20):  # a few more calls are timed in each statistics interval
         timings = cached.timings()
         cached("a")
         if cached.timings() == timings:
@@ -337,7 +337,7 @@ def test_an_expiry_is_counted_and_a_longer_ttl_is_estimated(peers, cache):
         time.sleep(0.01)
     assert "only a much longer ttl" in row_of(peers)["says"]
     row = empty_row(Subject("c", "f", "function")) | {"requests": 200, "hits": 100, "computed": 100, "just_expired": 63}
-    row["misses"]["expired"] = 100  # each key is asked for once in a ttl, at random
+    row["misses"]["expired"] = 100  # on average, each key is requested once per ttl, at random times
     [merged] = verdicts.merge([[row]])
     assert merged["says"] == "Most runs follow an expiry. Twice the ttl would save about 33% of them."
 
@@ -357,7 +357,7 @@ def test_counts_outlive_a_function_and_its_copies_share_a_row(peers, cache):
     for factor in range(3):
         cached = cache.cached(lambda pk, factor=factor: pk * factor)
         cached(1), cached(1)
-        peers._node.figures._ledger.save([cached.definition.usage])  # as each step does
+        peers._node.figures._ledger.save([cached.definition.usage])  # as happens in each statistics interval
     del cached
     gc.collect()
     for _ in range(2):
@@ -372,7 +372,7 @@ def test_thousands_of_names_give_a_short_answer_that_adds_up(peers):
     for cache in caches:
         cache.get_or_load("key", int)
     rows = own_rows(peers)
-    # The figures also have a history, which is longer on a busy machine.
+    # The statistics also include a history, which is longer on a busy machine.
     assert len(rows) == 201 and len(peers._node.answer("figures")) < 150_000
     assert len(peers._node.native.tallies()) == 1001
     assert [sum(row[field] for row in rows) for field in ("entries", "runs")] == [2000, 2000]

@@ -1,4 +1,4 @@
-"""Ordinary hits take no step in Python, and give what Python would."""
+"""Ordinary hits run no Python code, and return what the Python path would return."""
 
 import copy
 import dataclasses
@@ -46,7 +46,7 @@ TEXT = "Crème brûlée: 4 € " * 1000
 
 
 def steps_of(call):
-    """The Python functions that a warm call runs, beside itself."""
+    """Return the Python functions that `call` runs once it is warm, apart from `call` itself."""
     steps = []
     for _ in range(3):
         call()

@@ -1,4 +1,4 @@
-"""The net gain allows for what peerage adds to hits and misses. The benchmark `net_gain` checks its accuracy."""
+"""The net gain accounts for peerage's overhead on hits and misses. The benchmark `net_gain` checks its accuracy."""
 
 import asyncio
 import time

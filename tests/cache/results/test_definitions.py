@@ -1,4 +1,4 @@
-"""What belongs to a definition, and which calls an invalidation means. All in one process."""
+"""Tests what is part of a function's definition, and which calls an invalidation covers. All run in one process."""
 
 import asyncio
 import decimal
@@ -36,7 +36,7 @@ class User:
 
 @pytest.fixture
 def load(tmp_path, monkeypatch):
-    """Imports a text as a new worker would."""
+    """Imports source code as a new worker would."""
     numbers, made = itertools.count(), []
 
     def load(source, release=None, has_file=True, **options):
@@ -130,7 +130,7 @@ def test_a_result_with_seven_tags_is_not_cached_and_is_logged(load, caplog):
 
 
 def test_a_stored_result_with_seven_tags_is_foreign(load):
-    """Release 0.12.0 has stored such results without a stamp."""
+    """Release 0.12.0 stored such results without a code fingerprint."""
     shop = load(SOURCE)
     shop.cache.set(shop.f.key(1), "of other code", tags=list("abcdefg"))
     assert shop.f(1) == "body"

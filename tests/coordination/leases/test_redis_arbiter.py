@@ -1,4 +1,4 @@
-"""Redis as people run it: eviction, ACLs, the application's own URL, and failovers."""
+"""The arbiter (lock backend) works with real-world Redis: eviction, ACLs, the application's own URL, and failovers."""
 
 import contextlib
 
@@ -100,7 +100,7 @@ def test_a_user_without_a_password_logs_in_with_a_colon(start, secret):
 
 
 def test_a_restart_is_noticed_without_a_run_id(start, secret, monkeypatch):
-    server = start("--rename-command", "INFO", "")  # so a script can't read one either
+    server = start("--rename-command", "INFO", "")  # so a script can't read the run id either
     monkeypatch.setattr(redis.Redis, "info", lambda self: {"maxmemory_policy": "noeviction"})
     users_of(server.url, secret)[0].open("a")
     server("SAVE")
@@ -143,7 +143,7 @@ def test_leases_and_codes_follow_sentinel(stack, base_port, tmp_path, secret):
 
 
 def test_a_server_that_became_a_replica_is_left(stack, base_port, tmp_path, secret):
-    """A link stands for the name of a managed service."""
+    """A symlink stands in for the host name of a managed service."""
     old, new = (
         stack.enter_context(contextlib.closing(RedisServer(base_port + n, tmp_path, "--unixsocket", f"{n}.sock")))
         for n in range(2)

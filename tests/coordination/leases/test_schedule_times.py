@@ -1,4 +1,4 @@
-"""Schedules on a moved clock: changes of daylight saving time, restarts, and what people are shown."""
+"""Tests schedules on a simulated clock: changes of daylight saving time, restarts, and what people are shown."""
 
 import datetime
 import threading
@@ -28,7 +28,7 @@ def at(text):
 
 @pytest.fixture
 def clock(monkeypatch):
-    """The time of schedules is `clock.now`."""
+    """Make schedules read the time from `clock.now`."""
     moved = types.SimpleNamespace(**vars(time) | {"time": lambda: moved.now, "now": at("2031-01-10T00:00")})
     for module in every, schedule_status:
         monkeypatch.setattr(module, "time", moved)
@@ -39,7 +39,7 @@ def clock(monkeypatch):
 
 @pytest.fixture
 def start(label, clock):
-    """start(job) -> a worker with a daily job, once it has read what the arbiter knows."""
+    """start(job) -> a worker with a daily job, once the worker has loaded the schedule's state from the arbiter."""
     made = []
 
     def make(job, expression="30 2 * * *", name="daily", **options):
@@ -187,7 +187,7 @@ def test_a_run_under_a_clock_that_was_ahead_does_not_stop_the_schedule(start, cl
         worker.close(0)
         worker = start(lambda: runs.append(clock.now))
     until(lambda: all(schedule._since <= clock.now + 1 for schedule in worker._schedules._mine()))
-    time.sleep(0.1)  # for its thread to see the corrected time
+    time.sleep(0.1)  # lets the schedule's thread see the corrected time
     clock.now = at("2031-01-10T02:30")
     until(lambda: len(runs) == 2)
     until(lambda: shown(worker)["next_run"] == at("2031-01-11T02:30"))

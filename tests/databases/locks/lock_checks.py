@@ -20,7 +20,7 @@ _numbers = itertools.count()
 
 
 class Spare:
-    """A table that nobody has written yet, with a stored result."""
+    """A table that nobody has written yet, and for which a query's result is cached."""
 
     def __init__(self, number=None):
         self.name = f"spare{next(_numbers) if number is None else number}"
@@ -28,7 +28,7 @@ class Spare:
         alone(query, self.read)
 
     def edit(self):
-        """Write the table, and store its new result."""
+        """Write to the table, and cache the query's new result."""
         alone(sql, self.bump)
         alone(query, self.read)
         return self
@@ -417,14 +417,14 @@ def serializable_session_on_demand_gets_no_hit():
 
 
 def _is_cured(db, function, table):
-    """Check that a hit lacks the table's last commit, and that `bypass` has it."""
+    """Check that a hit misses the table's last commit, and that a call under `bypass` sees that commit."""
     assert function(db, table.read) == 0
     with peerage.bypass():
         assert function(db, table.read) == 1
 
 
 def bypass_cures_a_call_before_the_lock():
-    """The write comes last: with a version column, under REPEATABLE READ, or in a session of SQLite."""
+    """The transaction writes last: with a version column, under REPEATABLE READ, or in a SQLite session."""
     table = Spare()
     with invalidations_held():
         alone(sql, table.bump)

@@ -1,4 +1,4 @@
-"""The part of box_office.py that uses SQLAlchemy. With async drivers, all runs in greenlets on an event loop."""
+"""The part of box_office.py that uses SQLAlchemy. With async drivers, everything runs in greenlets on an event loop."""
 
 import asyncio
 import contextlib
@@ -130,7 +130,7 @@ def blocking(function):
 
 def next_line():
     if "gevent" in OPTIONS:
-        select.select([sys.stdin], [], [])  # the hub runs meanwhile
+        select.select([sys.stdin], [], [])  # gevent's hub runs meanwhile
     return blocking(sys.stdin.readline)
 
 

@@ -1,4 +1,4 @@
-"""Under a row lock, a function with `around` returns a row. Nobody saves its edit, so that raises."""
+"""Under a row lock, a function with `around` returns a row. Nobody would save an edit of it, so the edit raises."""
 # database: postgresql
 
 import contextlib

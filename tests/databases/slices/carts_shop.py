@@ -1,6 +1,6 @@
 """An application that uses the tables of carts_schema.py with Django and SQLAlchemy, and evaluates a test's commands.
 
-TEST_PORT names the database. It follows rows, unless TEST_WHOLE is set. It also runs on 0.7.0.
+TEST_PORT names the database. The application tracks rows, unless TEST_WHOLE is set. It also runs on 0.7.0.
 """
 
 import asyncio
@@ -135,7 +135,7 @@ LINES = sa.select(L.id, L.cart_id, L.n)
 Other, CARTS = orm.aliased(C), sa.select(C.id, C.person_id, C.shop_id, C.n)
 S = [None, *map(uuid.UUID, SHOPS)]
 
-# Neither driver keeps prepared statements, which a pool in front of the database may not have.
+# Neither driver keeps prepared statements, because a connection pooler in front of the database may lack them.
 URL = f"://postgres@127.0.0.1:{PORT}/postgres"
 engines = {
     "psycopg": sa.create_engine(f"postgresql+psycopg{URL}", connect_args={"prepare_threshold": None}),
@@ -152,10 +152,10 @@ loop = asyncio.new_event_loop()
 
 
 class Now:
-    """Holds what the present command works with."""
+    """Holds the state that the current command works with."""
 
     tenant, driver = "public", "psycopg"
-    session = block = None  # of an open transaction
+    session = block = None  # set while a transaction is open
 
 
 def _engine_now():
@@ -224,7 +224,7 @@ def save_unless_locked(row):
 
 
 def stale(session, cls, **values):
-    """Return an object of the session that holds these values, whatever its row has by now."""
+    """Return an object of the session that holds these values, even if its row in the database has other values."""
     orm.make_transient_to_detached(row := cls(**values))
     return session.merge(row, load=False)
 
@@ -263,7 +263,7 @@ def without_lines(line, tenant="public", driver="psycopg"):
 
 @cache.cached(dependent=True, name="report")
 def report(line, tenant="public", driver="psycopg"):
-    """Return an inner answer from a run that has no room for the names of rows."""
+    """Return the result of a nested `answer`, from a run that has no room to record its row dependencies."""
     answer("[each.objects.filter(pk__in=range(-9, 0)).count() for each in (Person, Cart, Line)]")
     found = answer(line, tenant, driver)
     if peerage.__version__ != "0.8.0":

@@ -1,4 +1,4 @@
-"""The net gain takes the work of peerage's hooks for a cost of the miss, and not for the function's own work."""
+"""The net gain counts the work of peerage's hooks as overhead of the miss, and not as the function's own work."""
 
 TOOLS = """
 import types

@@ -1,4 +1,4 @@
-"""`peerage explain` names the queries that cause misses, and each cure that it gives brings hits."""
+"""`peerage explain` names the queries that cause misses, and each fix that it proposes brings hits."""
 
 import json
 
@@ -271,7 +271,7 @@ def test_a_table_that_is_no_longer_polled_keeps_its_hits(start):
         is_hit = worker(f"probe({OWN!r})")[1]
         return is_hit, {each["table"]: each["cure"] for each in worker("row_of('answer')")["queries"]}
 
-    is_hit, advice = after_polled_writes(["tag", "totals"])  # a view of cart
+    is_hit, advice = after_polled_writes(["tag", "totals"])  # `totals` is a view of `cart`
     assert (is_hit, advice["cart"]) == (False, cures.STOP_POLLING)
     assert after_polled_writes(["tag"])[0]
 

@@ -1,4 +1,4 @@
-"""Following the rows behind joins: which queries profit, and what the lookup of joined keys may cost."""
+"""Tests the tracking of rows behind joins: which queries benefit, and what the lookup of joined keys may cost."""
 
 import contextlib
 from pathlib import Path
@@ -60,7 +60,7 @@ def test_the_narrowest_key_is_followed_and_a_lookup_reads_few_rows(worker, direc
     for read in "rows(carts.filter(shop=S[1]).filter(person=1))", "fetch(mine(1).where(C.shop_id == S[1]))":
         assert described(worker, read)["cart"] == "rows by person_id"
     assert described(worker, "rows(carts.filter(person__in=range(5000, 6000), shop=S[1]))")["cart"] == "rows by shop_id"
-    # A tie wins over a much wider condition. If its lookup is useless, the condition still counts.
+    # A join on keys wins over a much wider condition. If the join's lookup is useless, the condition still counts.
     assert described(worker, "rows(carts.filter(shop=S[1], line__person=1))")["cart"].endswith("through line.cart_id")
     worker("bound_lookups(0, 0)")
     assert described(worker, "rows(carts.filter(shop=S[1], line__person=2))")["cart"] == "rows by shop_id"
@@ -81,7 +81,7 @@ def test_the_narrowest_key_is_followed_and_a_lookup_reads_few_rows(worker, direc
     assert described(worker, DJANGO.format(2))["line"].endswith("no index begins with cart.person_id")
     worker("sql('CREATE INDEX ON cart (person_id); CREATE INDEX ON second.cart (person_id)')")
     assert described(worker, DJANGO.format(2))["line"].startswith("rows")
-    # Person 5 has the last third of the table, for which the planner would rather scan.
+    # Person 5 owns the last third of the table, so the planner would prefer a sequential scan.
     assert 8000 < extra_rows(DJANGO.format(5)) < 8300
     assert abs(extra_rows(DJANGO.format(5) + " + []")) < 10
     assert described(worker, DJANGO.format(5) + " + [1]")["line"].endswith("too many rows of cart")
@@ -140,7 +140,7 @@ answer({SQLALCHEMY.format(4)!r})""",
             assert error.startswith(("OperationalError", "DBAPIError", "InterfaceError"))
         worker("connection.close(), answer.invalidate_all() and None")
         with stopped_lookup(call, "pg_cancel_backend") as found:
-            assert found == [1, 4]  # so the transaction has gone on
+            assert found == [1, 4]  # this shows that the transaction has continued
         assert described(worker, read, **where)["line"].endswith("the lookup of the joined keys has failed")
         assert hits(worker, [read], **where) == [True]
     assert "the lookup of its keys raised QueryCanceled" in worker.log.read_text()

@@ -1,4 +1,4 @@
-"""`max_ids` bounds the runs of `cached_many`, and `peerage explain` advises it where long runs cost hits."""
+"""`max_ids` limits the ids per run of `cached_many`, and `peerage explain` advises it where long runs cost hits."""
 
 import asyncio
 

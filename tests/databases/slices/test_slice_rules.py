@@ -1,4 +1,4 @@
-"""The rules of following rows, one case at a time. A worker takes long to start, so a test has several cases."""
+"""Tests the rules of row tracking, one case at a time. A worker takes long to start, so a test has several cases."""
 
 from pathlib import Path
 
@@ -102,7 +102,8 @@ def test_a_query_follows_rows_only_if_tree_and_text_agree(start, direct):
     assert "\n    note: all, because it has triggers\n" in report
     assert "most often to `cart`. It reads the whole table, because a query does not restrict it" in report
 
-    # A tracer's comment changes nothing. Other changes to a statement or its parameters are unknown to the tree.
+    # A tracer's SQL comment changes nothing. The query's tree does not show other changes to a statement or its
+    # parameters.
     worker(
         "def changed(change, line):\n"
         "    with connection.execute_wrapper(lambda run, text, given, *rest: run(*change(text, given), *rest)):\n"
@@ -136,12 +137,13 @@ def test_every_other_write_ends_all_results_of_its_table(start):
         "exec",
     )
     check(worker, "run(early.insert().values(person_id=1))", ["own(1)"], ["own(4)", *by_id(4)])
-    # Unknown values, or too many, stand for all slices of their key alone.
+    # If a key's values are unknown or too many, a write invalidates all row dependencies of that key, but of no other
+    # key.
     check(worker, "carts.bulk_create([Cart(person_id=1) for _ in range(300)])", by_id(4), ["own(4)"])
     check(worker, "db(lambda s: s.add(C(shop_id=None)))", ["own(4)"], by_id(4))
     check(worker, "db(lambda s: s.add(C(person_id=1)))", ["own(1)", *by_id(4)], ["own(4)"], driver="autocommit")
 
-    # A transaction bypasses the results of a table that it has written, and its own are for the whole table.
+    # A transaction bypasses the results of a table that it has written, and its own results depend on the whole table.
     warm(worker, ["own(3)"])
     worker("begin('django'), carts.filter(pk=4).update(n=8)")
     assert hits(worker, ["own(3)", "own(4)"]) == [False, False]
@@ -198,7 +200,7 @@ def test_the_option_adds_no_lock_and_few_statements(start, direct, postgres):
     log = Path(postgres.folder, "log")
 
     def count_statements(line, driver="psycopg"):
-        worker(f"attempt({line!r}, driver={driver!r})")  # the catalog is read
+        worker(f"attempt({line!r}, driver={driver!r})")  # this makes peerage read the catalog
         before = len(log.read_text())
         assert worker(f"attempt({line!r}, driver={driver!r})") is None
         return log.read_text()[before:].count("LOG:  ")
@@ -219,7 +221,8 @@ def test_the_option_adds_no_lock_and_few_statements(start, direct, postgres):
         "exec",
     )
     worker("begin('django'), Cart(1, 3).save(), lines.create(cart_id=1), Line(2).delete(), end()")
-    # One message invalidates all slices before the commit, and one after it. An announcement may come first.
+    # One message invalidates all row dependencies before the commit, and another one after it. An announcement of the
+    # commit may come first.
     assert worker("[len({channel for _, channel in each.places}) for each in changes if '#' in str(each)]") == [1, 1]
 
     # Another transaction holds what the write waits for, and then takes a lock that the write does not hold yet.

@@ -1,4 +1,4 @@
-"""How writes learn the keys of their rows, and that neither the database nor the application suffers from that."""
+"""Tests how writes learn the keys of their rows, and that this harms neither the database nor the application."""
 
 from types import SimpleNamespace
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.timeout(600)
 TOTAL, QUIET = "carts.aggregate(n=Sum('n'))", ["own(4)", "rows(carts.filter(pk=4))"]
 OF_PERSON = "C.id.in_(sa.select(Other.id).where(Other.person_id == {}))".format
 
-# This runs in a worker. `visit` has 5,000 rows of person 1 and cart 1, and no index that begins with either.
+# This code runs in a worker. `visit` has 5,000 rows of person 1 and cart 1, and no index begins with either column.
 VISITS = """
 import datetime
 sql('''CREATE TABLE visit (id int PRIMARY KEY, person_id int REFERENCES person, cart_id int REFERENCES cart,
@@ -78,7 +78,7 @@ def test_subqueries_generated_columns_and_writes_of_no_row_spare_other_results(s
         ]:
             check(worker, write, ends, QUIET, driver=driver, tenant=tenant)
 
-    # No cascade follows such a write either, and a worker that follows whole tables keeps its results too.
+    # A write that changes no row causes no cascade either, and a worker that tracks whole tables keeps its results too.
     warm(whole, ["own(1) + [0]"])
     for write in [
         "carts.filter(n=-1).update(n=0)",

@@ -1,4 +1,4 @@
-"""A mistyped setting of Django is understood or logged, and the site starts all the same."""
+"""A mistyped Django setting is understood or logged, and the site starts in either case."""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,4 @@
-"""What the text of a statement shows without a database. PEERAGE_TEST_SEEDS=100 draws more texts."""
+"""Tests what a statement's text reveals without a database. PEERAGE_TEST_SEEDS=100 generates more random texts."""
 
 import random
 import time
@@ -249,7 +249,7 @@ def test_drawn_texts_raise_nothing_and_keep_their_length_and_their_first_write()
             code = code_of(text, dialect)
             assert len(code) == len(text), (dialect, text)
             assert read_in_every_way(f"UPDATE t0 SET n = 1; {text}", dialect).writes & {"t0", ALL}, (dialect, text)
-            # Without a dialect, no word is lost that one of them takes for code.
+            # Without a dialect, the reader keeps each word that any dialect treats as code.
             assert set(filter(str.isalpha, words_of(code))) <= set(words_of(code_of(text))), text
 
 

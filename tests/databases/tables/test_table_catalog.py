@@ -1,4 +1,4 @@
-"""Which tables a statement reads and writes, by the catalogs of real databases."""
+"""Tests which tables a statement reads and writes, according to the catalogs of real databases."""
 
 import sys
 
@@ -19,7 +19,7 @@ SEEDS = seeds(1)
 KINDS = "sqlite", "postgresql", "mariadb"
 BUMP = "UPDATE item SET n = n + 1"
 
-# Each statement with the tables that it writes.
+# Maps each statement to the tables that it writes.
 WRITES = {
     "SELECT n FROM item": "",
     "SELECT 'update item', n AS \"delete\" FROM item": "",
@@ -157,7 +157,7 @@ def test_the_tables_include_all_that_postgresql_locks(database):
 
 
 def check_drawn(catalog, drawn, written):
-    """Check that no write is missed, and that a text which has only one reading counts for nothing else."""
+    """Check that no write is missed, and that an unambiguous statement counts as no write that it does not make."""
     assert written == drawn.writes, drawn
     for dialect in catalog.dialect, "":
         found = catalog.touched_by(drawn.sql, kind := kind_of(drawn.sql, dialect)).writes
@@ -233,7 +233,7 @@ def test_names_that_are_no_plain_words():
 
 
 def steps_of(function):
-    """Return how many lines of Python and calls of C a function takes."""
+    """Return how many lines of Python and how many C calls a function executes."""
     steps = [0]
 
     def count(*_):
@@ -249,7 +249,10 @@ def steps_of(function):
 
 
 def chain_of(count):
-    """Return the facts of tables of which each cascades to the next, and has a view of the last view and a trigger."""
+    """Return the catalog facts of a chain of tables.
+
+    Each table cascades to the next, and has a trigger and a view that reads the next table's view.
+    """
     return [
         fact
         for at in range(count)

@@ -1,4 +1,4 @@
-"""The rules of docs/data/tables.md, one by one, in a single process for each library."""
+"""Tests the rules of docs/data/tables.md, one by one, in a single process for each library."""
 
 import pytest
 from rig import until
@@ -24,7 +24,7 @@ def check_transactions(shop):
 
 
 def check_statements_of_its_own(shop):
-    """The application commits by a statement, and only that ends the bypass."""
+    """The application commits by an SQL statement, and the cache is bypassed until that statement."""
     shop.cache()
     [[before]] = shop.do(READ)
     if shop.library == "django":
@@ -46,7 +46,7 @@ def check_old_data(shop):
         shop.cache(f"query({AUDIT!r})")
     assert shop.ask() == ([[before + 1]], 1)
 
-    shop.do("of_row(load_shop())")  # from now on, such rows have an age
+    shop.do("of_row(load_shop())")  # from this call on, peerage records when such rows were loaded
     shop.define("row = load_shop()")
     shop.cache("of_row(row)")
     shop.sql(BUMP)
@@ -55,7 +55,7 @@ def check_old_data(shop):
 
 
 def check_rows_in_the_key(shop):
-    """Such a row adds no table, and needs none: other data gives another key."""
+    """A row in the key adds no table dependency. It needs none, because other data gives another key."""
     shop.define("row = load_shop()")
     shop.cache("of_version(row)", "of_version(load_shop())")
     _, before = shop.do("of_version(row)")
@@ -66,7 +66,7 @@ def check_rows_in_the_key(shop):
 
 
 def check_moved_rows(shop):
-    """Following rows would not do: the UPDATE does not name the shop that loses its item."""
+    """Tracking rows would not suffice here: the UPDATE does not name the shop that loses its item."""
     counts = [f"query({f'SELECT count(*) FROM item WHERE shop_id = {pk}'!r})" for pk in (1, 2)]
     shop.cache(*counts)
     shop.sql("UPDATE item SET shop_id = 1 WHERE id = 2")
@@ -84,7 +84,7 @@ def check_skipping(shop):
     shop.sql(BUMP)
     assert shop.ask(both)[1] == 1
     shop.cache(f"query({'SELECT count(*) FROM note'!r})")
-    shop.sql("DELETE FROM note")  # the site skips it
+    shop.sql("DELETE FROM note")  # the site is set to skip this table
     assert shop.ask(f"query({'SELECT count(*) FROM note'!r})") == ([[1]], 0)
 
 
@@ -117,7 +117,7 @@ def check_migrations(shop):
 
 
 def check_failures(shop):
-    """A failed statement raises as ever, and the writes before it are invalidated."""
+    """A failed statement raises as usual, and the writes before it still invalidate."""
     shop.cache()
     [[before]] = shop.do(READ)
     with shop.transaction():
@@ -178,7 +178,7 @@ def test_a_table_that_a_query_has_made_is_followed(shop):
 
 @pytest.mark.parametrize("library", ["django", "sqlalchemy"])
 def test_a_write_with_rows_in_sqlite_is_invalidated_after_its_commit(shop, library):
-    """SQLite commits only when the last row is fetched. Any reader must see the write at the invalidation."""
+    """SQLite commits only when the last row is fetched. At the invalidation, the write must be visible to all."""
     shop = shop(library, "sqlite")
     shop.define(
         "import schemas\nfrom peerage._databases.tables import invalidation as site\n"
@@ -250,7 +250,7 @@ def test_each_statement_that_begins_a_transaction_in_mariadb_is_followed(shop):
 
 
 def test_reading_the_catalog_does_not_make_sqlite_refuse_a_first_write(shop):
-    """A transaction that has read gets an error at once if another one has the lock. Otherwise it waits."""
+    """A transaction that has already read fails at once if another one has the lock. One that has not read waits."""
     shop = shop("django", "sqlite")
     shop.define("statements = []\ndriver().set_trace_callback(statements.append)")
     with shop.transaction():

@@ -1,4 +1,4 @@
-"""The log, `explain` and the dashboard say once what a result can't follow, and ordinary code gets no such line."""
+"""The log, `explain` and the dashboard report once what a result can't track. Ordinary code gets no such report."""
 
 import json
 import re
@@ -50,7 +50,7 @@ class Site:
         shop.define(PRELUDE)
 
     def warnings(self, body, runs=1, **options):
-        """Return what the log says about a new function with this body, after so many runs of it."""
+        """Run a new function with this body `runs` times, and return what the log says about it."""
         name = f"function_{self.do('next(numbers)')}"
         self.shop.define(f"made = function(lambda key: {body}, {name!r}, **{options})")
         self.do(f"[made(key) for key in range({runs})]")
@@ -102,7 +102,7 @@ def test_the_log_names_the_code_that_takes_a_value_from_an_older_cache(site):
 
 
 def test_an_older_cache_behaves_as_outside_of_a_run(site):
-    """Each of the obvious cures fails here."""
+    """Each of the obvious fixes would fail this test."""
     site.shop.define(
         "from django.contrib.sessions.backends.cache import SessionStore\n"
         "session, seen = SessionStore(), []\n"
@@ -113,9 +113,9 @@ def test_an_older_cache_behaves_as_outside_of_a_run(site):
         "outside, made = helpers(), function(lambda: seen.append(helpers()), 'made')\n"
         "made()"
     )
-    assert site.do("seen == [outside]")  # neither computed again, nor missing
+    assert site.do("seen == [outside]")  # the older cache's values were neither recomputed nor missing
     site.do("sql('UPDATE other SET n = 1'), cache.delete('by hand'), peerage.testing.advance('20m')")
-    assert site.shop.ask("made()")[1] == 0  # it follows neither their tables, nor their keys, nor their ttl
+    assert site.shop.ask("made()")[1] == 0  # the result depends on none of the helpers' tables, keys or ttls
     assert site.do("session.session_key") not in site.shop.log
 
 

@@ -1,4 +1,7 @@
-"""A cache with default options is transaction-aware, leaves set values alone, and stores no run that takes a lock."""
+"""A cache with default options is transaction-aware, and leaves set values alone.
+
+It does not store the result of a run that takes a lock.
+"""
 # ruff: noqa: F811
 
 import contextvars
@@ -16,7 +19,7 @@ def cache(peers, label):
 
 
 def price_of(shop, cache, kind):
-    """Return a cached call of the first product's price, and its invalidation."""
+    """Return two functions: a cached read of the first product's price, and the invalidation of that read."""
     if kind == "get_or_load":
         return lambda: cache.get_or_load("price", lambda: shop.read(1)), lambda: cache.delete("price")
     if kind == "cached_many":
@@ -129,7 +132,7 @@ def test_a_commit_shares_no_result_of_one_tenant(shop, peers, cache):
 @pytest.mark.parametrize("transactions", [None, False])
 @pytest.mark.quick
 def test_a_run_that_takes_a_lock_is_not_stored(shop, peers, kind, transactions, caplog):
-    # SQLite has no row locks, so a function of its own stands in for PostgreSQL's.
+    # SQLite has no row locks, so a user-defined SQL function stands in for PostgreSQL's lock function.
     cache, locks = peers.cache(transactions=transactions), []
     with shop.transaction():
         shop.sql("SELECT 1")
