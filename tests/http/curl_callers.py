@@ -1,4 +1,4 @@
-"""One blocking face for the two sessions of curl_cffi."""
+"""Gives the sync and the async session of curl_cffi one blocking interface."""
 
 import pytest
 from every_client import Process

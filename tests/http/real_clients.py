@@ -1,5 +1,8 @@
-"""Real clients get current answers through `upstream`: against mocks of Qdrant, Elasticsearch and a login provider, and
-against a real MinIO. scripts/suites/http_outdated.sh installs them."""
+"""Real clients get current responses through `upstream`.
+
+They run against mocks of Qdrant, Elasticsearch and a login provider, and against a real MinIO.
+scripts/suites/http_outdated.sh installs them.
+"""
 
 import contextlib
 import datetime
@@ -73,7 +76,7 @@ def name(site, url, **options):
 
 
 class Index:
-    """The ids in a search engine, and how often it was searched."""
+    """Holds the ids in a search engine, and counts its searches."""
 
     def __init__(self):
         self.ids = set()
@@ -110,7 +113,7 @@ class Index:
 
 
 def check_searches(index, search, steps):
-    """Each step is a write, and the ids that must then be found. The second search after it must be a hit."""
+    """Each step has a write, and the ids that a search must then find. The second search after a write must hit."""
     for write, ids in [(lambda: None, []), *steps]:
         write()
         assert [search(), search()] == [ids, ids]
@@ -295,7 +298,7 @@ def test_after_another_programs_write_a_reader_gets_a_whole_object_or_one_error(
         return "whole" if got in (old, new) else "cut or mixed"
 
     assert try_to_read() == "whole"
-    forget_served_heads()  # so the next reader is like a new process, which finds the first one's HEAD
+    forget_served_heads()  # so the next reader acts like a new process, and finds the first reader's HEAD in the cache
     writer.put_object(Bucket="media", Key=key, Body=new)  # no upstream is named now, so peerage does not see this
     first, *later = (try_to_read() for _ in range(3))
     assert first in ("whole", "error") and later == ["whole", "whole"]

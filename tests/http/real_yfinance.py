@@ -1,6 +1,7 @@
-"""Runs an unedited yfinance beside a twin without PEER_UPSTREAMS. scripts/suites/yfinance.sh installs it.
+"""Runs an unedited yfinance with and without PEER_UPSTREAMS. scripts/suites/yfinance.sh installs yfinance.
 
-Its proxy is the mock, which answers for all of Yahoo's hosts by itself."""
+The mock is yfinance's proxy, and itself answers for all of Yahoo's hosts.
+"""
 
 import json
 import socket
@@ -12,7 +13,7 @@ from rig import output_of
 from rig.shielded import Upstream, Visit
 
 RUNS = 3
-OF_HOST = "_proxy", "_ca_bundle"  # the ends of variables that the program must not inherit
+OF_HOST = "_proxy", "_ca_bundle"  # the suffixes of environment variables that the program must not inherit
 PROGRAM = """
 import yfinance
 for symbol in "AAA", "BBB":

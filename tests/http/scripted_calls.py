@@ -1,4 +1,4 @@
-"""Requests of no library, which a test gives to the driver itself."""
+"""Requests that belong to no HTTP library. A test passes them directly to the driver."""
 
 from peerage.http._model.calls import Call, Errors
 from peerage.http._model.routes import Route

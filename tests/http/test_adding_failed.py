@@ -18,7 +18,7 @@ def is_error(response):
 
 @pytest.fixture
 def answers():
-    """The upstream's status and body, by path."""
+    """Map each path to the upstream's status and body."""
     return {"/good": (200, "good"), "/bad": (200, "error")}
 
 

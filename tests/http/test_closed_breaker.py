@@ -13,7 +13,7 @@ CODE = "import guarded_worker; guarded_worker.main()"
 
 
 def whole(workers):
-    """Wait until all workers own keys, and one of them decides. Return them with that one first."""
+    """Wait until all workers own keys, and one of them decides for the throttle. Return them with that one first."""
     for one in joined(workers):
         assert one("post", 200) == [200]
     return decider_first(workers)

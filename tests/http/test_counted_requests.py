@@ -136,7 +136,8 @@ def test_a_request_hangs_until_its_response_begins(process, peers, monkeypatch, 
     server = process.named(lambda _: released.wait(DEADLINE_S) and (200, {}, ""), throttle={"concurrency": 1})
     calls = [begin(process.caller().request, method, f"{server.url}/{number}") for number in range(2)]
     until(lambda: server.count(method) and row_of(peers, server.url)["hang"])
-    assert row_of(peers, server.url)["hang"]["waiting"] == 1  # the other waits for us, and not for the upstream
+    # The other call waits for our throttle, and not for the upstream.
+    assert row_of(peers, server.url)["hang"]["waiting"] == 1
     released.set()
     assert {call.result(DEADLINE_S).status for call in calls} == {200}
     assert row_of(peers, server.url)["hang"] is None
@@ -153,7 +154,8 @@ def test_callers_who_leave_a_hanging_upstream_do_not_hide_it(process, peers, mon
             for number in range(3):
                 task = asyncio.create_task(client.post(server.url))
                 await asyncio.to_thread(until, lambda number=number: server.count("POST") > number)
-                await asyncio.sleep(0.6)  # a caller who leaves within half a second has not waited in vain
+                # A caller that cancels within half a second does not count as having waited in vain.
+                await asyncio.sleep(0.6)
                 task.cancel()
                 with contextlib.suppress(asyncio.CancelledError):
                     await task

@@ -1,4 +1,4 @@
-"""`upstream` covers the sessions of curl_cffi, whose requests libcurl sends. test_no_harm_seeded.py has them too."""
+"""`upstream` covers the sessions of curl_cffi, whose requests libcurl sends. test_no_harm_seeded.py tests them too."""
 
 import gzip
 import json

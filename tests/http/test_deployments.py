@@ -1,4 +1,4 @@
-"""Shielded clients in real processes: under gunicorn, with Redis, on two hosts, and while the fleet changes."""
+"""Tests shielded clients in real processes: under gunicorn, with Redis, on two hosts, and while the fleet changes."""
 
 import contextlib
 import itertools
@@ -20,7 +20,7 @@ from rig.workers import stop, until_waiting
 CLIENTS = "httpx.Client", "httpx.AsyncClient", "requests.Session"
 WORKER = [sys.executable, "-c", "import deployed_worker; deployed_worker.main()"]
 UVICORN = [sys.executable, "-m", "uvicorn", "deployed_upstream:app", "--no-date-header", "--timeout-keep-alive", 600]
-PATHS = [f"/page/{number}" for number in range(16)]  # so many that each worker owns some of their keys
+PATHS = [f"/page/{number}" for number in range(16)]  # enough paths that each worker owns some of their keys
 BOTH_RELEASES = releases.LAST, releases.PRESENT
 FIRST = "version 0 for all"
 SECOND = "version 1 for all"
@@ -135,7 +135,7 @@ def check_coalescing(callers, upstream, owners):
 
 
 def check_writes(callers, upstream):
-    """A write in each worker invalidates the response in all."""
+    """A write in any worker invalidates the response in all workers."""
     paths = [f"/written{path}" for path in PATHS]
     assert texts_of(callers, paths) == {FIRST}
     for version, writer in enumerate(callers, 1):
@@ -151,7 +151,7 @@ def check_users(callers, upstream):
 
 
 def check_expiry(callers, upstream):
-    """An expired response hides an outage from all, and is then revalidated once."""
+    """An expired response hides an outage from all workers, and is then revalidated once."""
     paths = [f"/aging{path}" for path in PATHS]
     upstream.set(control=f"max-age={SHORT_S}, stale-if-error=600")
     assert callers[0].texts(paths) == {FIRST}
@@ -185,13 +185,13 @@ def check_fleet(callers, upstream, others=()):
 
 
 def test_four_workers_fetch_and_revalidate_once_and_see_each_others_writes(callers, upstream):
-    """With more workers than replicas, some have only copies."""
+    """There are more workers than replicas, so some workers have only copies."""
     check_fleet(callers(4), upstream)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="claims need Linux")
 def test_on_one_host_a_miss_and_a_write_ask_nobody(callers, upstream):
-    first, *_ = fleet = callers(4, PEER_LOAD_TIMEOUT="3")  # for so long, new workers claim little
+    first, *_ = fleet = callers(4, PEER_LOAD_TIMEOUT="3")  # until this timeout has passed, new workers claim few loads
     numbers = itertools.count()
 
     def requests_of_a_miss_and_a_write():
@@ -264,14 +264,14 @@ def test_beside_an_older_release_each_write_invalidates_the_others_responses(wor
     paths = [*PATHS, "/", "/list/"]
     for version, (writer, first_reader) in enumerate(itertools.product(callers, callers), 1):
         writer.post(*paths)
-        for reader in first_reader, *callers:  # the first one makes the generations
+        for reader in first_reader, *callers:  # the first reader creates the generations
             assert reader.texts(paths) == {f"version {version} for all"}
 
 
 @pytest.mark.parametrize("status", [500, 429])
 @pytest.mark.parametrize("order", list(itertools.permutations(BOTH_RELEASES)), ids="-".join)
 def test_a_shared_failure_crosses_the_releases_and_both_monitors_name_it(worker, upstream, peer_env, order, status):
-    """The first waiter tries once more, and all others get its failure, also through an owner of the other release."""
+    """The first waiter retries once, and all others get its failure, even through an owner of the other release."""
     of_callers, of_owners = order
     workers = settled(started([worker(releases.python(each, WORKER[-1])) for each in [of_callers, of_owners] * 2]))
     fetching, waiting = (Caller(each, upstream) for each in workers[::2])
@@ -368,7 +368,7 @@ def test_two_hosts_share_all_responses_but_those_of_their_loopback(worker, start
 
 @pytest.fixture(params=["true", "false"], ids=["peers", "no peers"])
 def successors(request, worker, upstream, redis):
-    """Each `next` ends the former caller, and starts one that has only Redis in common with it."""
+    """Each `next` stops the previous caller, and starts a new one that shares only Redis with it."""
 
     def one_after_another():
         while True:
@@ -473,14 +473,14 @@ def site(gunicorn, upstream):
 
 
 def visit(server, path, body=None):
-    """Return the worker's process id, and what it says."""
+    """Return the worker's process id and its answer."""
     answer = server.get(path, body=body, attempts=3)
     assert answer.status == 200, server.log.read_text()
     return tuple(json.loads(answer.body))
 
 
 def values_of_all(server, path):
-    """Visit a path until each worker has answered, and return all that they have said."""
+    """Visit a path until each worker has answered, and return all their answers."""
     said = set()
     with ThreadPoolExecutor(4) as threads:
 
@@ -558,7 +558,7 @@ def test_responses_and_invalidations_survive_a_reload(site, upstream, worker_cla
 @pytest.mark.parametrize("framing", ["sized", "chunked"])
 @pytest.mark.parametrize("kind", CLIENTS)
 def test_a_streamed_gigabyte_takes_bounded_memory(worker, upstream, kind, framing):
-    """The pattern of `ttl` makes the client read ahead in a body without a length."""
+    """The path pattern in `ttl` makes the client read ahead in a body of unknown length."""
     caller = Caller(*started([worker(WORKER)]), upstream, kind, ttl={"/download/*": 600})
     caller.get("/page")
     before = caller.worker("peak_bytes")

@@ -1,4 +1,4 @@
-"""One waiter repeats a late fetch, and the option `timeout` caps the cache's own fetches."""
+"""One waiter repeats a fetch that stalls, and the option `timeout` caps the cache's own fetches."""
 
 import asyncio
 import functools
@@ -138,7 +138,7 @@ def test_a_repeat_that_fails_gets_the_response_of_the_late_fetch(hasty_nodes, re
         until(server.count)
         second = begin(process.caller().get, server.url, timeout=None)
         first.result()
-        time.sleep(0.2)  # for the result to reach its owner
+        time.sleep(0.2)  # lets the result reach its owner
         has_first_ended.set()
         assert (second.result().text, server.count()) == ("late", 2)
 
@@ -171,7 +171,7 @@ def test_the_option_timeout_spares_writes_and_paths_without_a_lifetime(process):
         return 200, {}, "done"
 
     server = process.named(answer, ttl={"/poll": 0, "/*": "1h"}, timeout=CAP_S)
-    caller = process.caller()  # its connection has been under the cap
+    caller = process.caller()  # the cap has already applied to this caller's connection
     for method, path in ("GET", "/read"), ("PUT", "/read"), ("GET", "/poll"):
         assert caller.request(method, server.url + path, timeout=None).text == "done"
 

@@ -24,7 +24,7 @@ import peerage.http
 import peerage.testing
 
 PATHS = "/named/a", "/named/a/b/", "/plain"
-# For each written path, the paths that it changes always, and those that it changes if it succeeds.
+# Maps each written path to the paths that the write always changes, and those that it changes if it succeeds.
 WRITES = {
     "/named/a": (["/named/a"], []),
     "/named/a/b": (["/named/a/b/"], ["/named/a"]),
@@ -33,12 +33,12 @@ WRITES = {
     "/plain/": (["/plain"], []),
     "/plain/7": ([], ["/plain"]),
 }
-# For each dropped URL, the paths that must go.
+# Maps each dropped URL to the paths that the drop must invalidate.
 DROPS = {"": PATHS, "/*": PATHS, "/named/*": PATHS[:2], "/named/a/b/*": PATHS[1:2]} | {path: [path] for path in PATHS}
 ROUNDS = 40
 CACHE_BYTES = 4 << 20
-SILENCE_S = 0.3  # the timeout of reads in a round with silent connections
-# Where a user's name stands. The last two are ignored, so they make no other user.
+SILENCE_S = 0.3  # the read timeout in a round with silent connections
+# The headers that can carry a user's name. Those in IGNORED do not tell users apart.
 HEADERS = [{}, *({name: f"id={user}"} for name in ("Authorization", "Cookie", "X-Shop") for user in ("ann", "bob"))]
 IGNORED = [{}, {"traceparent": "1"}, {"X-Request-Id": "2"}]
 STEPS_S = 0, 0, 0, 40, 110, 260, 1000  # far from all sums of the lifetimes below, compared with the test's real time
@@ -77,7 +77,7 @@ class Fetched(NamedTuple):
 
 
 class Model:
-    """The upstream, which records all that it has said."""
+    """The model's upstream, which records all its responses."""
 
     def __init__(self, seed):
         self.draw = random.Random(seed)
@@ -85,11 +85,11 @@ class Model:
         self.now_s = 0
         self.is_down = False
         self.silences = 0  # how many further reads get no answer
-        self.requests = collections.Counter()  # by call, without those that have got a useless 304
-        self.applied = dict.fromkeys(PATHS, 0)  # the changes of each path
-        self.returned = dict.fromkeys(PATHS, 0)  # the last of them whose call has returned
-        self.changes = {}  # by the call of a write: what it has raised in `applied`
-        self.fetches = {}  # by body: its first fetch, and each 304 that has confirmed it
+        self.requests = collections.Counter()  # counts by call, except for the requests that got a useless 304
+        self.applied = dict.fromkeys(PATHS, 0)  # how often each path has changed
+        self.returned = dict.fromkeys(PATHS, 0)  # for each path, the last change whose call has returned
+        self.changes = {}  # maps the call of a write to the counts that it has raised in `applied`
+        self.fetches = {}  # maps a body to its first fetch, and to each 304 that has confirmed it
 
     def answer(self, visit):
         path = visit.path.partition("?")[0]
@@ -127,7 +127,7 @@ class Model:
         fetched = Fetched(request, visit.headers["X-Call"], policy, self.applied.get(path, 0), self.now_s)
         known = (visit.headers["If-None-Match"] or "").strip('"')
         if known and self.fetches[known][0].writes == fetched.writes and self.draw.random() < 0.7:
-            earlier = self.fetches[known][0].policy  # a 304 leaves the stored headers, so it repeats them
+            earlier = self.fetches[known][0].policy  # a 304 must not change the stored headers, so it repeats them
             self.fetches[known].append(fetched._replace(policy=earlier))
             return 304, earlier.headers, ""
         if known and self.draw.random() < 0.1:
@@ -180,14 +180,14 @@ class History:
         self.clients = self.site.clients(len(self.site.nodes), ignore_headers=["X-Call"], **self.options)
 
     def fill_cache(self, path):
-        """Turn the cache over with set values, while one response stays in use."""
+        """Force evictions by filling the cache with set values, while one response stays in use."""
         sessions = self.site.nodes[0].cache("sessions", ttl="1d", copies=False)
         for _ in range(40):
             sessions.set_many({secrets.token_hex(8): bytes(CACHE_BYTES // 400) for _ in range(50)})
             self.read(self.clients[1], path, "", self.users[0] | {"X-Call": secrets.token_hex(8)})
 
     def add_late_host(self):
-        """Start a node that fetches before it can find the fleet, and then one whose ports include those of both."""
+        """Start a node that fetches before it can find the fleet, and then a node whose port range covers both."""
         nodes = self.site.nodes
         first = self.settings["port"]
         for port, count in (first + 8, 2), (first, 10):
@@ -209,7 +209,7 @@ class History:
         self.model.note_return(call)
 
     def drop(self, path, call):
-        """Change a path, a folder or all, as another program would, and then drop the responses."""
+        """Change a path, a folder or everything by an external write, and then drop the cached responses."""
         with self.model.lock:
             self.model.change(call, DROPS[path])
         peerage.http.drop(self.upstream.url + path)

@@ -1,4 +1,4 @@
-"""Which requests go to a model, and to which."""
+"""Tests which requests are recognized as going to a model, and to which model."""
 
 import gzip
 import json

@@ -1,4 +1,4 @@
-"""What requests cost a fleet: an unlimited throttle asks nobody, a 304 tells nobody, and a write starts no thread."""
+"""Tests what requests cost a fleet: an unlimited throttle and a 304 send no message, and a write starts no thread."""
 
 import pytest
 from rig import until
@@ -18,7 +18,7 @@ def expire():
 
 
 def brief(state):
-    """Return an upstream's function that confirms its present version."""
+    """Return an upstream's handler whose responses expire soon, and which confirms its current version with a 304."""
 
     def answer(visit):
         headers = {"Cache-Control": f"max-age={BRIEF_S}, stale-if-error=9000", "ETag": f'"{state["version"]}"'}
@@ -63,7 +63,7 @@ def test_a_304_is_one_load_that_tells_nobody_and_any_other_outcome_ends_the_copi
         assert all(status.startswith(("hit", "fwd=stale; collapsed")) for status in later)
         assert (total(site, "deletes_applied"), total(site, "loads") - 1) == before
 
-    for client in clients:  # the later ones have missed several 304s
+    for client in clients:  # the later clients have missed several 304s
         expire()
         assert "fwd-status=304; stored" in status_of(client.get(upstream.url))
     only_cached = {"Cache-Control": "only-if-cached"}  # such a request does not wait for a result on its way

@@ -1,4 +1,4 @@
-"""What `shield` accepts, and what it leaves alone."""
+"""Tests what `shield` accepts, and what it leaves alone."""
 
 import asyncio
 import importlib

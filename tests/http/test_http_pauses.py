@@ -1,4 +1,4 @@
-"""Which responses pause, for how long, and whom."""
+"""Tests which responses start a pause, how long it lasts, and whom it stops."""
 
 import base64
 import json

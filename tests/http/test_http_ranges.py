@@ -1,4 +1,7 @@
-"""Pinned ranges are cached, and no reader gets a cut or mixed file. native/tests/http/test_ranges.c has each rule."""
+"""Pinned ranges are cached, and no reader gets a truncated or mixed file.
+
+native/tests/http/test_ranges.c tests each rule.
+"""
 
 import pytest
 from every_client import LIBRARIES, Process

@@ -1,4 +1,4 @@
-"""Coalescing, revalidation, stale responses and waiters, on several nodes."""
+"""Tests request coalescing, revalidation, stale responses and waiters, on several nodes."""
 
 import gzip
 import random
@@ -24,7 +24,7 @@ def expire():
 
 
 def held(release, answer):
-    """Return an answer that waits for an event."""
+    """Return a handler that waits for the event `release` before it answers."""
     return lambda visit: (release.wait(DEADLINE_S), answer(visit))[1]
 
 
@@ -125,7 +125,7 @@ def test_a_stale_response_hides_a_failure_until_an_answer_ends_it(site, failure,
     expire()
 
     def fetch_by(client):
-        """The owner may not have heard yet that the last revalidation has failed."""
+        """Repeat a request until it is sent. The owner may not know yet that the last revalidation has failed."""
         before = upstream.count()
         while upstream.count() == before:
             response = client.get(url)
@@ -164,12 +164,13 @@ def test_one_waiter_tries_again_and_the_others_share_its_failure(site, failure):
     release = threading.Event()
     upstream = site.upstream(held(release, lambda visit: failure))
     clients = site.clients(6)
-    clients[0].get(upstream.url, headers={"Cache-Control": "only-if-cached"})  # so all later loads are the response's
+    # So all later loads are loads of the response.
+    clients[0].get(upstream.url, headers={"Cache-Control": "only-if-cached"})
     with site.awaiting(5):
         futures = []
         for client in clients:
             futures.append(begin(client.get, upstream.url, timeout=DEADLINE_S))
-            time.sleep(coalescing.PROGRESS_EVERY_S / 2)  # the one who tries again has less time left than later ones
+            time.sleep(coalescing.PROGRESS_EVERY_S / 2)  # the caller that retries has less time left than later callers
     release.set()
     got = [future.result() for future in futures]
     assert upstream.count() <= 3
@@ -234,7 +235,7 @@ def test_waiters_whose_time_is_over_send_no_requests_of_their_own(site):
     until(upstream.count)
     futures = [first, *(begin(client.get, upstream.url, timeout=2) for client in clients[1:])]
     assert all(isinstance(future.result(), site.module.ReadTimeout) for future in futures)
-    assert upstream.count() <= 4  # the first, its repeat, and any waiter that a busy machine has started late
+    assert upstream.count() <= 4  # the first fetch, its retry, and any waiter that a busy machine has started late
 
 
 def test_waiters_with_time_left_share_one_further_fetch(site):
@@ -242,11 +243,11 @@ def test_waiters_with_time_left_share_one_further_fetch(site):
     site.callback(release.set)
     upstream = site.upstream(lambda visit: release.wait(DEADLINE_S) and None)
     futures = []
-    for client in [site.client() for _ in range(10)]:  # in one worker, the first waiter takes a fetch over
+    for client in [site.client() for _ in range(10)]:  # within one worker, the first waiter takes over a fetch
         futures.append(begin(client.get, upstream.url, timeout=2.5))
         time.sleep(0.2)
     assert all(isinstance(future.result(), site.module.ReadTimeout) for future in futures)
-    assert upstream.count() <= 6  # three, unless a busy machine has changed the order of the waiters
+    assert upstream.count() <= 6  # three requests, unless a busy machine has changed the order of the waiters
 
 
 def test_a_waiter_with_time_left_does_not_share_the_timeout_of_a_shortened_fetch(site):
@@ -514,7 +515,7 @@ def test_no_response_makes_the_client_differ_from_a_bare_one(site):
     def seen(by, method, url):
         got = outcome(by.request, method, url, headers={"Connection": "close"})
         by.raw.cookies.clear()
-        site.throttle().resume()  # a 429 without a time pauses for a second
+        site.throttle().resume()  # a 429 that names no time causes a pause of one second
         return type(got) if isinstance(got, Exception) else (got.status_code, got.content)
 
     for number in range(150):

@@ -1,4 +1,4 @@
-"""The rules of HTTP, without I/O. native/tests/http has those of the engine."""
+"""Tests the rules of HTTP without I/O. native/tests/http tests the engine's rules."""
 
 import gzip
 import random

@@ -1,4 +1,4 @@
-"""What the throttle of a shielded client counts, and when it pauses."""
+"""Tests what the throttle of a shielded client counts, and when it pauses."""
 
 import threading
 

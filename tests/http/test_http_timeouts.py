@@ -1,6 +1,7 @@
-"""A caller's timeout cuts lookups and queues, but never the start of its worker or an invalidation.
+"""A caller's timeout cuts lookups and queueing short, but never the start of its worker or an invalidation.
 
-What a request may give up lasts until its test ends, so a request that returns has given up by itself."""
+Each wait that a request may give up lasts until the test ends. So a request that returns has given up by itself.
+"""
 
 import asyncio
 import threading
@@ -100,7 +101,8 @@ def stall_deletes(process, monkeypatch):
         await delete(*arguments)
 
     monkeypatch.setattr(generations, "delete", delete_late)
-    monkeypatch.setattr(invalidation, "is_ready", lambda _node: False)  # the driver then leaves it to that function
+    # The driver then leaves the invalidation to `generations.delete`.
+    monkeypatch.setattr(invalidation, "is_ready", lambda _node: False)
 
 
 @pytest.mark.parametrize("process", ["httpx", "httpx-async", "requests", "urllib"], indirect=True)
@@ -144,7 +146,7 @@ def test_the_queue_shortens_each_timeout_that_could_outlast_the_read_timeout(lib
 
 
 def queued(throttle, seconds, function, *arguments, **options):
-    """Make a call that waits so long in the queue, and return its result or its exception."""
+    """Make a call that waits in the throttle's queue for `seconds`, and return its result or its exception."""
     with throttle:
         future = begin(outcome, lambda: function(*arguments, **options))
         until(lambda: throttle.stats()["waiting"])

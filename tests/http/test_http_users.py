@@ -1,4 +1,7 @@
-"""Nobody gets a response to other credentials, wherever they stand, and the log says what keeps responses apart."""
+"""Nobody gets a response that was fetched with other credentials, wherever the request carries them.
+
+The log says what keeps responses apart.
+"""
 
 import copy
 import pickle
@@ -87,7 +90,7 @@ def test_a_failure_that_varies_beyond_the_key_reaches_no_waiter(site):
 
 
 def wrapped(site, change=lambda request: None):
-    """Return a client whose transport hides another, and may change the request."""
+    """Return a client whose transport wraps another transport, and may change the request."""
     if site.library == "requests":
 
         class Wrapper(site.module.adapters.HTTPAdapter):
@@ -112,7 +115,7 @@ def wrapped(site, change=lambda request: None):
 
 
 def mocked(site, sent):
-    """Return a client whose transport has I/O of its own."""
+    """Return a client whose transport produces the responses itself."""
     module = site.module
     if site.library == "requests":
 

@@ -1,4 +1,4 @@
-"""The recipes of docs/examples/reader/known_apis.py, with the real SDKs and a mock of each API."""
+"""Tests the recipes of docs/examples/reader/known_apis.py, with the real SDKs and a mock of each API."""
 
 import json
 import runpy
@@ -25,7 +25,7 @@ def process(nodes):
 
 @pytest.fixture
 def recipes(monkeypatch):
-    """The options of each recipe, by its origin."""
+    """Map each recipe's origin to its options."""
     found = {}
     with monkeypatch.context() as patch:
         patch.setattr(peerage.http, "upstream", lambda origin, **options: found.update({origin: options}))
@@ -34,7 +34,7 @@ def recipes(monkeypatch):
 
 
 class Model:
-    """It charges the tokens of each answer, and has only one minute's."""
+    """A mock of a model's API. It charges the tokens of each answer, and has only one minute's quota."""
 
     def __init__(self, answer_tokens, status=200):
         self.answer_tokens = answer_tokens
@@ -163,7 +163,7 @@ def test_during_a_limit_of_github_four_requests_are_sent_and_visitors_get_stale_
             return client.get_repo(name).description
 
     server = process.upstream(answer)
-    for number, node in enumerate(process.nodes):  # each takes the place of a worker
+    for number, node in enumerate(process.nodes):  # each node stands for a worker
         with peerage.http.upstream(server.url, node.cache(process.name), **recipes["https://api.github.com"]):
             assert list(map(visit, names)) == names
         if number == 0:
@@ -178,7 +178,8 @@ def test_an_object_of_s3_is_fetched_once_until_it_is_written(process, recipes, m
     keys = {"aws_access_key_id": "fake", "aws_secret_access_key": "fake"}
     s3 = boto3.client("s3", endpoint_url=server.url, region_name="eu-west-1", **keys)
     process.callback(s3.close)
-    where = {"Bucket": "thumbnails", "Key": "1.jpg"}  # for an address, boto3 puts the bucket into the path
+    # If the endpoint is an IP address, boto3 puts the bucket into the path.
+    where = {"Bucket": "thumbnails", "Key": "1.jpg"}
     for fetches in 1, 2:
         s3.put_object(Body=b"", **where)
         for _ in range(2):

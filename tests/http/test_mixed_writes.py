@@ -1,4 +1,4 @@
-"""In a rolling upgrade, the writes and drops of each release reach the other's responses, in each cache."""
+"""In a rolling upgrade, each release's writes and drops invalidate the other release's responses, in each cache."""
 
 import json
 import subprocess
@@ -53,7 +53,7 @@ def upstream():
 
 @pytest.fixture
 def start(upstream, spawn, peer_env):
-    """start(release) -> a function that evaluates an expression in a new worker, and has its `process`."""
+    """start(release) -> a function that evaluates an expression in a new worker. Its `process` is that worker."""
     env = peer_env(PEER_ROLE="worker", NO_PROXY="*", no_proxy="*")
 
     def start_worker(release):
@@ -71,7 +71,7 @@ def start(upstream, spawn, peer_env):
 
 
 def upgrade(start, upstream):
-    """Return a worker of the last release that has stored /a/b and /kept, and a present one that has joined it."""
+    """Return a worker of the last release that has stored /a/b and /kept, and a current worker that has joined it."""
     old = start(LAST)
     old("read('/a/b', '/kept')")
     new = start(PRESENT)
@@ -84,7 +84,7 @@ def test_each_release_reaches_the_responses_that_either_has_stored(start, upstre
     old, new = upgrade(start, upstream)
     for writer, changes in (old, CHANGES), (new, [*CHANGES, FOLDER_DROP]):
         for change in changes:
-            for readers in (old, new), (new, old):  # the first one makes the generations
+            for readers in (old, new), (new, old):  # the first reader creates the generations
                 upstream.version += 1
                 writer(change)
                 assert [each("read('/a/b')") for each in readers] == [[str(upstream.version)]] * 2, change

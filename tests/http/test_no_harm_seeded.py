@@ -1,4 +1,4 @@
-"""Drawn requests give the same bytes, chunks, exceptions and connections with peerage as without it."""
+"""Random requests give the same bytes, chunks, exceptions and connections with peerage as without it."""
 
 import asyncio
 import contextlib
@@ -35,10 +35,10 @@ class Plan(NamedTuple):
     status: int
     framing: str
     is_packed: bool
-    sizes: list  # of the parts that the upstream writes
-    pause_s: float  # before its last part
+    sizes: list  # the sizes of the parts that the upstream writes
+    pause_s: float  # the upstream's pause before its last part
     fault: str
-    way: str  # in which the caller reads
+    way: str  # how the caller reads
 
 
 def draw(rng, kind):
@@ -48,7 +48,7 @@ def draw(rng, kind):
     way = rng.choice(WAYS)
     if fault == "stalled":
         way = rng.choice(["first", "unread"])
-    elif fault and kind == "aiohttp":  # by itself, it raises sooner or later, depending on what has arrived
+    elif fault and kind == "aiohttp":  # even without peerage, when aiohttp raises depends on what has arrived
         fault = "cut"
         way = rng.choice(WAYS[:5])
     is_packed = fault != "stalled" and rng.random() < 0.3
@@ -87,7 +87,7 @@ def script_of(plan, rng):
 
 
 def blocking_pieces(kind, response, way):
-    """Return what a sync caller reads, in the ways that its library has."""
+    """Return what a sync caller reads, in one of the ways that its library offers."""
     size = 1 if way == "first" else 5000
     if kind == "httpx":
         return {"chunks": response.iter_raw, "lines": response.iter_lines}.get(way, lambda: response.iter_bytes(size))()
@@ -161,13 +161,13 @@ def observe(caller, url, plan):
     if kind == "aiohttp" and seen["error"]:
         pieces.clear()
     elif kind == "aiohttp" and plan.way != "lines":
-        # By itself, it may report the end of a chunk twice, depending on what has arrived.
+        # Even without peerage, aiohttp may report the end of a chunk twice, depending on what has arrived.
         seen["pieces"] = re.sub(rb"\|+", b"" if plan.is_packed else b"|", b"".join(pieces))
     elif kind == "httpx" and plan.way == "chunks" and (plan.framing != "chunks" or sum(plan.sizes) > 9000):
         seen["pieces"] = b"".join(pieces)
     origin, _, path = url.rpartition("/")
     is_reused = caller.get(origin + "/previous").text == "/" + path
-    # If all of a body has been received, these two keep its connection even if the caller closes it unread.
+    # If a whole body has arrived, aiohttp and httpx keep the connection even if the caller closes the response unread.
     if kind not in ("aiohttp", "httpx") or plan.way not in ("first", "unread"):
         seen["is_reused"] = is_reused
     return seen
@@ -185,7 +185,7 @@ def test_a_response_that_peerage_does_not_answer_is_as_without_it(library, setti
     monkeypatch.setattr(fetch, "READ_AHEAD_S", READ_AHEAD_S)
     monkeypatch.setattr(fetch, "GLANCE_S", READ_AHEAD_S / 2)
     if variant == "uvloop":
-        monkeypatch.setattr(sys, "path", [*sys.path, str(Path(sys.prefix, "uvloop"))])  # it is installed apart
+        monkeypatch.setattr(sys, "path", [*sys.path, str(Path(sys.prefix, "uvloop"))])  # uvloop is installed separately
         monkeypatch.setattr(asyncio, "new_event_loop", pytest.importorskip("uvloop").new_event_loop)
     tls = None
     if variant == "tls":
@@ -220,7 +220,8 @@ def observe_curl(caller, url, plan):
         seen = seen_of(error.response), (type(error), error.code)
     origin, _, path = url.rpartition("/")
     is_reused = caller.get(origin + "/previous").text == "/" + path
-    # By itself, an older libcurl may close the connection of a refused write, depending on when the refusal arrives.
+    # Even without peerage, an older libcurl may close the connection of a refused write, depending on when the refusal
+    # arrives.
     return seen, is_reused or (plan.method in ("POST", "PUT") and plan.status >= 400)
 
 
@@ -228,7 +229,7 @@ def observe_curl(caller, url, plan):
 @pytest.mark.parametrize("setting", SETTINGS)
 @pytest.mark.parametrize("library", CURL_LIBRARIES)
 def test_a_response_of_curl_cffi_is_as_without_peerage(library, setting, monkeypatch):
-    """Its caller always gets the whole body, or what has arrived before an error."""
+    """A caller of curl_cffi always gets the whole body, or what has arrived before an error."""
     monkeypatch.setenv("no_proxy", "*")
     scripts = {}
     with peerage.Peers() as alone, CurlProcess(library, [alone]) as process:

@@ -18,7 +18,7 @@ from peerage.http._routes.table import Table
 
 ORIGIN = "https://api.example.test"
 LIBRARIES = "httpx", "httpx-async", "httpx2", "requests", "urllib3", "urllib", "aiohttp"
-# It prints all that it gets for each request of its input.
+# This program sends each request that it reads from its input, and prints all that it gets back.
 CALLER = """
 import json, sys
 from every_client import Process
@@ -57,7 +57,7 @@ def upstream():
 
 @pytest.fixture
 def env(peer_env, worker):
-    """The environment of a fleet that has one worker, which keeps the counts."""
+    """Return the environment of a fleet that has one worker, which keeps the counts."""
     worker()("start")
     return peer_env(PYTHONPATH=":".join(sys.path))
 

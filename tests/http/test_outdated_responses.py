@@ -1,5 +1,7 @@
-"""A response ends with a write below it, with an answer that contradicts it, and with `drop`. An edit of the options
-does not end it."""
+"""A response is invalidated by a write to a path below it, by a response that contradicts it, and by `drop`.
+
+An edit of the options does not invalidate it.
+"""
 
 import functools
 import itertools
@@ -26,7 +28,7 @@ BODY = json.dumps({"model": "m"}).encode()
 
 @pytest.fixture
 def plain(nodes):
-    """For the rules that no library changes."""
+    """Yield a site that uses `requests`, for the rules that are the same in every library."""
     with Site("requests", nodes) as made:
         yield made
 

@@ -1,4 +1,4 @@
-"""Draws users, models, paths, failures and times, and checks against a model whether each request is sent."""
+"""Checks against a model whether each request is sent, with random users, models, paths, failures and times."""
 
 import collections
 import json
@@ -14,9 +14,9 @@ import peerage.testing
 FAILURES = 2
 REST_S = 100
 PAUSE_S = 250
-STEPS_S = 0, 0, 0, 0, 0, 70  # no sum is near those two, compared with the test's real time
+STEPS_S = 0, 0, 0, 0, 0, 70  # no sum comes closer to REST_S or PAUSE_S than the test's real duration
 USERS = {}, {"Authorization": "ann"}, {"Authorization": "bob"}, {"Private-Token": "carl"}
-# A path, a model, and the group whose pause and breaker the request has.
+# Each entry has a path, a model, and the group whose pause and circuit breaker apply to the request.
 ROUTES = [("/cars", "big", "others"), *((f"/batches/{number}", None, "others") for number in range(5))]
 REQUESTS = (
     ("/v1/chat/completions", "big", "big"),
@@ -38,11 +38,12 @@ RESPONSES = {
 
 
 class Expected:
-    """Who should be kept out."""
+    """Predicts which requests must be refused."""
 
     def __init__(self):
         self.now_s = 0
-        self.paused_until_s = collections.Counter()  # by group, user and path, or the first of these. None: all
+        # Keyed by (group, user, path), (group, user) or group; the key None pauses everyone.
+        self.paused_until_s = collections.Counter()
         self.failures = collections.Counter()
         self.rests_until_s = collections.Counter()
 

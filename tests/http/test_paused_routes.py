@@ -1,4 +1,4 @@
-"""A rate limit pauses one route of one set of credentials, and all their routes once four are paused."""
+"""A rate limit pauses one route for one set of credentials. Once four of their routes are paused, all of them are."""
 
 import asyncio
 import json
@@ -18,7 +18,7 @@ ANN = {"Authorization": "ann"}
 
 
 class Crawler:
-    """Shielded clients in several workers, which take turns. Each request says which headers its 429 shall have."""
+    """Shielded clients in several workers, which take turns. Each request names the headers that its 429 must have."""
 
     def __init__(self, site):
         self.site = site
@@ -101,7 +101,7 @@ def test_a_wide_pause_lasts_only_while_four_routes_are_paused(crawler):
         crawler.is_sent(f"/{path}", {"Retry-After": str(seconds)})
     (wide,) = [row for row in crawler.paused_rows() if "#route-" not in row["name"]]
     assert 500 < wide["paused_seconds"] <= 600
-    assert len(crawler.paused_rows()) == 4  # and the three routes that outlast it
+    assert len(crawler.paused_rows()) == 4  # the wide pause, and the three routes that outlast it
 
 
 def test_a_refusal_that_sets_a_cookie_pauses_all_routes_at_once(crawler):
@@ -191,6 +191,6 @@ def test_only_a_timeout_outside_the_pool_of_aiohttp_opens_the_breaker(nodes, tim
         )
         process.callback(release.set)
         client = process.bare()
-        nodes[0].throttle(server.url).resume()  # so that no timeout goes to the first use of a throttle
+        nodes[0].throttle(server.url).resume()  # so that the first use of a throttle does not eat into a timeout
         asyncio.run(time_out(server))
         assert client.get(server.url).status_code == (200 if limit == 1 else 503)

@@ -1,4 +1,4 @@
-"""Clients with different options share their stored responses, and none ends the stale fallback of another."""
+"""Clients with different options share their stored responses, and no client takes away another's stale fallback."""
 
 import pytest
 from rig.shielded import Site

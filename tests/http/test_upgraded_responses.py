@@ -11,7 +11,7 @@ from rig.shielded import FRESH, Upstream
 pytestmark = [pytest.mark.timeout(600), pytest.mark.same_python]
 
 BOTH_WAYS = [*((release, PRESENT) for release in since(V0_13)), (PRESENT, LAST)]
-# Keys have the origin and the headers. So neither may depend on the upstream's port, or on what is installed.
+# Cache keys include the origin and the headers. So neither may depend on the upstream's port, or on what is installed.
 PROGRAM = """
 import json, socket, sys, urllib.request
 import httpx, peerage, peerage.http, requests
@@ -38,7 +38,7 @@ peerage.get_peers().close()
 
 @pytest.fixture
 def upstream():
-    """It answers with its `state`."""
+    """Provide an upstream that answers with its `state`."""
 
     def answer(visit):
         if made.state == "down":
@@ -79,7 +79,8 @@ def test_stored_responses_are_hits_and_hide_an_outage(writer, reader, recorded, 
 def test_no_stored_response_outlives_a_write_below_it_or_a_drop(writer, reader, recorded, run, upstream, change):
     recorded(lambda: run(writer, ["GET /a/b", "GET /c"]))
     upstream.state = "new"
-    # The last release knows no tags of folders, so its drop of an origin needs the documented step of a rollback.
+    # The last release has no tags for folders, so its drop of an origin needs the step that the docs give for a
+    # rollback.
     step = ["clear upstreams"] if (reader, change) == (LAST, "drop ") else []
     lines = run(reader, ["GET /c", *step, change, "GET /a/b"])
     assert (lines[0], lines[-1]) == ("old hit", "new fwd=uri-miss")

@@ -1,4 +1,4 @@
-"""The file of PEER_UPSTREAMS: what its tables mean, its mistakes, and what Python's start does with it."""
+"""Tests the PEER_UPSTREAMS file: what its tables mean, how mistakes are handled, and what Python's startup does."""
 
 import json
 import re
@@ -74,7 +74,7 @@ def upstream():
 
 @pytest.fixture
 def run(tmp_path):
-    """run(text of the file, program, *arguments) -> the ended process."""
+    """run(text of the file, program, *arguments) -> the finished process."""
 
     def run(text, program, *arguments, source="upstreams.toml"):
         if text is not None:

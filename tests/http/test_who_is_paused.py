@@ -24,7 +24,7 @@ def as_asked(visit):
 
 
 class Api:
-    """A named origin or a shielded client, with a short way to ask."""
+    """Wraps a named origin or a shielded client, with a shorthand for sending requests."""
 
     def __init__(self, process, limits, *, is_named=True, answer=as_asked, **options):
         self.node = process.nodes[0]
@@ -37,7 +37,7 @@ class Api:
         self.throttle = process.nodes[1].throttle(self.server.url)
 
     def ask(self, what, fail="", key="ann", path=CHAT):
-        """`what` is a path or a model."""
+        """Send a request. `what` is a path or a model."""
         headers = {"Fail": fail} | ({"Authorization": key} if key else {})
         if what.startswith("/"):
             return self.client.get(self.server.url + what, headers=headers).status_code
@@ -45,7 +45,7 @@ class Api:
         return self.client.request("POST", self.server.url + path, headers=headers, content=body).status_code
 
     def rows(self):
-        """Return what the monitors list for this origin, by the end of each name."""
+        """Return the monitors' rows for this origin, keyed by the part of each name after the origin."""
         rows = throttle_rows.merge(self.node._node.figures.throttles())
         return {
             row["name"].removeprefix(self.server.url): row for row in rows if row["name"].startswith(self.server.url)

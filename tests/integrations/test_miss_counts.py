@@ -1,4 +1,4 @@
-"""The lookups that integrations make for themselves are no misses, and a page that is never asked for is one."""
+"""An integration's internal lookups don't count as misses. A page that is never looked up counts as a miss."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""Each cure of a verdict on a view brings hits."""
+"""Each fix that a diagnosis proposes for a view brings hits."""
 
 import pytest
 from django.http import HttpResponse

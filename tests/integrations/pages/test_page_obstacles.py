@@ -1,4 +1,4 @@
-"""One request logs all that keeps a page from being stored, with the cures that would help."""
+"""One request logs all that keeps a page from being stored, with the fixes that would help."""
 
 # ruff: noqa: F811
 import dataclasses

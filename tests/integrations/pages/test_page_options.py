@@ -1,5 +1,7 @@
-"""`cache_page` with `anonymous`, `max_age` and `ignore_query`, visitors who take turns, and `delete_pattern`.
-test_members_site.py has the users, a browser and a proxy."""
+"""Tests `cache_page` with `anonymous`, `max_age` and `ignore_query`, visitors who take turns, and `delete_pattern`.
+
+test_members_site.py has the tests with users, a browser and a proxy.
+"""
 # ruff: noqa: F811
 
 import hashlib
@@ -121,7 +123,7 @@ def test_a_wrong_option_is_a_clear_error(options, error):
 
 
 def test_an_etag_ends_with_its_rendering_also_if_the_body_stays(decorated):
-    """Middleware may add something to the body that has changed."""
+    """Middleware may add something to the body, and that addition may have changed."""
     view = decorated(lambda request: HttpResponse("the same"), max_age=0, tags=["news"])
     has = {"HTTP_IF_NONE_MATCH": view(visit())["ETag"]}
     assert view(visit(**has)).status_code == 304

@@ -27,7 +27,7 @@ current = ContextVar("current", default=None)
 
 
 def seen(view, *tokens, **how):
-    """What each client is shown, and how often the view ran."""
+    """Return what each client is shown, and how often the view ran."""
     pages = [ask(view, token, **how).content.decode() for token in tokens]
     return [page.split('"')[1] for page in pages], len(set(pages))
 
