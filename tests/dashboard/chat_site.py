@@ -1,6 +1,7 @@
 """A site that calls the named origins in ORIGINS for its visitors, with the dashboard at /fleet/.
 
-It is a Django application as `wsgi`, and one of Starlette as `asgi`. Operators have a cookie, or a token in the query.
+`wsgi` is its Django application, and `asgi` is its Starlette application. Operators identify themselves by a cookie, or
+by a token in the query.
 """
 
 import json
@@ -33,7 +34,7 @@ client = httpx.Client(verify=ssl.create_default_context(cafile=os.environ["AUTHO
 
 
 def call(query):
-    """Call an origin through its SDK, and return what has become of that."""
+    """Call an origin through its SDK, and return the outcome of the call."""
     url = f"{ORIGINS[int(query['origin'])]}/v1"
     sdk = openai.OpenAI(api_key=query.get("key", "hidden"), base_url=url, http_client=client, max_retries=0, timeout=60)
     asked = {"model": query["model"], "messages": [{"role": "user", "content": "hidden"}]}

@@ -28,9 +28,10 @@ EVENTS = b'data: {"choices": []}\n\n', b"data: [DONE]\n\n"
 
 
 class Origin:
-    """A mock of an API for models, which limits those in `limited` with the headers `limit`.
+    """A mock of an LLM API. It answers requests for the models in `limited` with a 429 and the headers in `limit`.
 
-    Its `state` for POSTs is "well", "fails", "rejects", "hangs", or "stalls" after a stream's first event."""
+    `state` says how it treats POSTs: "well", "fails", "rejects", "hangs", or "stalls" after a stream's first event.
+    """
 
     def __init__(self, tls):
         self.state = "well"
@@ -68,7 +69,7 @@ class Origin:
 
 
 class Site:
-    """`outcomes` has what the visitors have got from each origin."""
+    """The running site. `outcomes` counts what the visitors have got from each origin."""
 
     def __init__(self, server, origins):
         self.server = server
@@ -83,7 +84,7 @@ class Site:
 
     @contextlib.contextmanager
     def visited(self, origins=(0,), kinds=("chat",)):
-        """Let four visitors for each origin call it all the time."""
+        """Let four visitors per origin call that origin continuously."""
         done = threading.Event()
 
         def visit(origin, draw):
@@ -104,7 +105,7 @@ class Site:
 
     @contextlib.contextmanager
     def paced(self, **gaps_s):
-        """Call the first origin with each kind at its own pace, however long the answers take."""
+        """Send each kind of request to the first origin at its own pace, however long the responses take."""
         done = threading.Event()
         calls = []
 
@@ -138,7 +139,7 @@ class Site:
 
 
 def started_site(gunicorn, tmp_path, stack, mount="django", **options):
-    """`options` replace those of the first origin's `upstream`."""
+    """Start the site. `options` replace the options of the first origin's `upstream`."""
     authority = tmp_path / "origin.pem"
     command = "openssl req -x509 -nodes -newkey rsa:2048 -subj /CN=origin -addext subjectAltName=IP:127.0.0.1 -keyout -"
     authority.write_bytes(subprocess.run(command.split(), check=True, capture_output=True).stdout)

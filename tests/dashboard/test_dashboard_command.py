@@ -1,4 +1,4 @@
-"""`peerage dashboard` beside a program that never names peerage, and who may ask it."""
+"""Tests `peerage dashboard` beside a program that never mentions peerage, and who may access the dashboard."""
 
 import base64
 import contextlib

@@ -1,4 +1,7 @@
-"""The page in Chromium names one model's trouble beside healthy traffic. Four workers call through OpenAI's SDK."""
+"""The dashboard names one model's trouble amid healthy traffic.
+
+The page runs in Chromium, and four workers call through OpenAI's SDK.
+"""
 
 import re
 
@@ -10,7 +13,7 @@ pytestmark = pytest.mark.alone
 
 GET_GAP_S = 1 / 3
 CHAT_GAP_S = 3
-# Returns the height of each note that its text does not need.
+# Returns, for each note, how much taller it is than its text needs.
 SPARE = """() => [...document.querySelectorAll("#upstreams .note p")].map((note) => {
     const range = document.createRange();
     range.selectNodeContents(note);
@@ -107,7 +110,8 @@ def test_the_pauses_of_one_key_have_their_header_and_outlast_a_reload(start, tmp
         await_state(page, "care", "by x-ratelimit-reset-tokens")
         take_pictures(page, tmp_path / f"pause-{moment}-reload")
         assert "Retry-After" not in page.locator("main").inner_text()
-        assert page.locator("#upstreams").inner_text().count("host and port") == 1  # of the other origin
+        # That text belongs to the other origin.
+        assert page.locator("#upstreams").inner_text().count("host and port") == 1
         if moment == "before":
             site.reload()
             page.wait_for_timeout(3000)
@@ -161,6 +165,6 @@ def test_the_table_of_upstreams_can_be_read_also_on_a_phone(start, tmp_path):
         page.screenshot(path=tmp_path / "phone.png", full_page=True)
         origin.server.answer = origin._answer
         await_text(row_of(page, origin.url), "^active$")
-    page.wait_for_timeout(6000)  # a page that was just scrolled holds still
+    page.wait_for_timeout(6000)  # the page keeps its layout for some seconds after a scroll
     assert max(page.evaluate(SPARE)) < 10
     assert row_of(page, "model big").count() == 1

@@ -1,4 +1,4 @@
-"""The page never lets an old figure look current, and its texts can be read. The fleet is simulated."""
+"""The dashboard never lets an old figure look current, and its texts are legible. The fleet is simulated."""
 
 import logging
 import random
@@ -14,7 +14,7 @@ from peerage.dashboard.answers import Answers
 
 FEED, PRICE = FUNCTIONS
 (UPSTREAM,) = upstream_rows.merge([{"origin": "https://api.example.com", "is_called": True}], {}, [])
-# Returns the texts of the visible cells and names that do not fit their room.
+# Returns the texts of the visible cells and names that overflow their space.
 CUT_OFF = """() => [...document.querySelectorAll("td, td button, th")].filter(
     (cell) => cell.offsetParent && cell.scrollWidth > cell.clientWidth + 1).map((cell) => cell.textContent)"""
 
@@ -51,7 +51,7 @@ class Board:
             route.fulfill(json=self._figures | {"version": str(self._version)})
 
     def show(self, **changes):
-        """Return when the page has drawn the fleet's present figures."""
+        """Return once the page has drawn the fleet's current figures."""
         self._figures = self.fleet.snapshot() | changes
         self._version += 1
         while self._confirmed != self._version:
@@ -188,7 +188,7 @@ def test_a_table_keeps_the_order_that_its_heading_states(board):
         return board.text("#functions tr.row button")
 
     assert show(1, 2) == "f1 f0"
-    assert show(2.1, 2) == "f1 f0"  # or rows of about the same speed would keep changing places
+    assert show(2.1, 2) == "f1 f0"  # otherwise rows of about the same speed would keep changing places
     assert show(9, 2, 5) == "f0 f2 f1"
     assert "slowest first" in board.text("#functions h2")
     board.page.locator("#functions th button").first.click()

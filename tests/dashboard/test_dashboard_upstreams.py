@@ -1,4 +1,7 @@
-"""The monitors of a site whose workers call two origins through OpenAI's SDK over TLS. The page runs in Chromium."""
+"""Tests the monitors of a site whose workers call two origins through OpenAI's SDK over TLS.
+
+The dashboard runs in Chromium.
+"""
 
 import json
 import random

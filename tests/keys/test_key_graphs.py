@@ -1,4 +1,4 @@
-"""Keys of records that share objects or refer to each other, and of classes that a function makes."""
+"""Tests the keys of records that share objects or refer to each other, and of classes that a function creates."""
 
 import collections
 import dataclasses
@@ -53,7 +53,7 @@ def test_what_records_share_is_read_once(key):
     order, shared = Order([Line(number) for number in range(300)]), Counted()
     order.tax = Counted()
     assert key(order.lines) and key([holding(shared) for _ in range(300)])
-    assert order.tax.reads == shared.reads < 5  # a long key is written more than once
+    assert order.tax.reads == shared.reads < 5  # a long key is serialized more than once
 
 
 class Node:

@@ -1,4 +1,4 @@
-"""What a record keeps beside its fields is in its key. Records with equal fields are invalidated together."""
+"""A record's key includes its state beside its fields. Records with equal fields are invalidated together."""
 
 import argparse
 import asyncio
@@ -441,7 +441,7 @@ CONTEXT = {}
 
 
 class Filled:
-    """A constructor that takes one value from its context, and makes a pattern and a lock."""
+    """Provides a constructor's work: it takes one value from the context, and creates a pattern and a lock."""
 
     def fill(self):
         for name, value in ("_own", CONTEXT["visitor"]), ("_pattern", re.compile("a")), ("_lock", threading.Lock()):
@@ -535,7 +535,7 @@ def test_a_proxy_does_not_count_by_its_name(cache):
 def test_a_text_has_one_key_whatever_python_has_noted_in_it(cache):
     key, text = cache.cached(lambda record: None).key, "ž" * int("20")
     before = key(searching(text))
-    cache.cached(lambda text: None)(text)  # it keeps the UTF-8
+    cache.cached(lambda text: None)(text)  # this makes Python cache the string's UTF-8 form
     assert key(searching(text)) == before
 
 

@@ -1,4 +1,4 @@
-"""Below a decorator with defaults of its own, each spelling of a call has a key. They are invalidated together."""
+"""Below a decorator with its own defaults, each spelling of a call has its own key. All are invalidated together."""
 
 import asyncio
 import functools
@@ -146,7 +146,7 @@ def test_a_write_or_refresh_of_one_spelling_reaches_all(peers, options, renew, v
     title(7, page=1), title(8)
     renew(cache, title)
     assert title.lookup(7, page=1).tier == "load"
-    assert title.lookup(8).tier == "local" or (vary and options)  # that deletes the whole channel
+    assert title.lookup(8).tier == "local" or (vary and options)  # with both, the whole channel is deleted
 
 
 @pytest.mark.parametrize("filled", [{}, {"page": 1}])

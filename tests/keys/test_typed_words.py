@@ -1,4 +1,4 @@
-"""The commands read a typed word as its parameter's annotation says."""
+"""The commands parse each command-line word according to its parameter's annotation."""
 
 import dataclasses
 import uuid
@@ -59,12 +59,13 @@ def test_a_text_is_not_compiled(cache, peers, recwarn):
     def find(phrase: str): ...
 
     assert make_key(peers._node, ["find", "1or 2"]) == find.key("1or 2")
-    assert not [each for each in recwarn if "literal" in str(each.message)]  # other tests' garbage may warn
+    # The collection of other tests' garbage may warn.
+    assert not [each for each in recwarn if "literal" in str(each.message)]
 
 
 def test_an_annotation_stands_for_objects_only_if_they_have_keys(cache, peers):
     class EmailStr:
-        """Like Pydantic's, it only describes a text."""
+        """Like Pydantic's `EmailStr`, this class only annotates a string."""
 
     @cache.cached(name="find")
     def find(address: EmailStr, shop: dataclasses.make_dataclass("Shop", ["pk"])): ...

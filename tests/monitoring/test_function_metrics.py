@@ -41,7 +41,7 @@ def test_one_scrape_has_the_functions_of_all_workers():
     with peerage.testing.fleet(2, timeout=10) as workers:
 
         def settled():
-            """Return the series once both workers have each result. Until then, a call may not count as a hit."""
+            """Return the series once both workers have each result. Before that, a call might not count as a hit."""
             found = {labels: value for labels, value in scrape(workers[0]).items() if labels[2] == "shop" and labels[3]}
             return total(found, "entries") == 20 and found
 

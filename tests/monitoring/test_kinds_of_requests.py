@@ -18,7 +18,7 @@ PAUSE = {"paused_seconds": 30}
 
 @pytest.fixture
 def simulate(peers, monkeypatch):
-    """Return a fleet whose only origin gets three GETs a second, and a chat every 3 s, and has done so for a while."""
+    """Return a fleet whose only origin has been getting three GETs a second, and a chat every 3 s, for a while."""
 
     def make(seed=0, warm_s=20, **of_chat):
         kinds = {
@@ -45,7 +45,7 @@ def assert_stays_well(fleet, seconds):
 
 
 def until_sent(fleet, kind, count):
-    """Wait until a kind has had so many further requests, and the monitors can know that."""
+    """Wait until `count` more requests of this kind have been sent, and the monitors have had time to see them."""
     count += fleet.sent[kind]
     while fleet.sent[kind] < count:
         fleet.wait(0.25)

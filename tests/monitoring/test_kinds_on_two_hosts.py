@@ -1,4 +1,4 @@
-"""Models that fail, hang and stall beside healthy traffic, with a real SDK over TLS on two hosts, and their alerts."""
+"""Tests the alerts for models that fail, hang and stall amid healthy traffic, with a real SDK over TLS on two hosts."""
 
 import contextlib
 import json

@@ -1,4 +1,4 @@
-"""An origin's row and the top line say the same, and describe the present. The clock is simulated."""
+"""An origin's row and the dashboard's top line agree, and describe the present. The clock is simulated."""
 
 import random
 import re

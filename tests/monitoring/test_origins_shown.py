@@ -1,4 +1,4 @@
-"""The monitors show each origin of a shielded client as they show a function, and nothing of its requests."""
+"""The monitors show each origin of a shielded client like a function, and reveal no details of its requests."""
 
 import asyncio
 import json
@@ -233,7 +233,7 @@ def test_a_refused_origin_is_named_once_and_its_failure_keeps_its_time(peers, or
     read(peers, origin, kind, token=token, throttle=throttle)
     last = row_of(peers, origin)["failure"]
     assert (last["exception"], last["ago_seconds"] >= 0.5) == (failure, True)
-    # The figures grow in steps, so the refusals may show later than the run.
+    # The statistics are updated at intervals, so the refusals may show later than the run.
     until(lambda: snapshot_with(peers, runs=1)["verdict"][0] == "bad")
     assert snapshot_with(peers, runs=1)["verdict"][1].count(origin) == 1
 

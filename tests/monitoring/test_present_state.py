@@ -1,4 +1,4 @@
-"""The top line describes the present, and gives anything earlier its time. The clock is simulated."""
+"""The dashboard's top line describes the present, and gives the time of any earlier event. The clock is simulated."""
 
 import json
 import logging
@@ -123,7 +123,7 @@ def test_the_top_line_stays_the_same_while_a_throttle_is_blocked(simulate, throt
     verdicts = set()
     for worker in fleet.workers * 3:
         refuse(fleet, 2)
-        worker.run(FEED, fails=True)  # a trial, or a run from before the pause
+        worker.run(FEED, fails=True)  # a trial run, or a run that began before the pause
         for _ in range(2):
             fleet.wait(1)
             verdicts.add(fleet.verdict())

@@ -71,7 +71,7 @@ def test_a_stream_counts_as_open_until_its_reader_closes_it(peers, stack):
 
 @pytest.fixture(params=["limits", "a throttle"])
 def site(request, peer_env, stack, monkeypatch):
-    """Return a worker and its upstream's origin. That has had three hits, has a request open, and is paused."""
+    """Return a worker and its upstream's origin. The upstream has had three hits, has a request open, and is paused."""
     monkeypatch.setattr(kinds, "HANG_S", 3600)
     done = threading.Event()
     server = stack.enter_context(Upstream(lambda visit: ("slow" not in visit.path or done.wait()) and (200, FRESH, "")))

@@ -79,7 +79,7 @@ def stampede(site, outcome="well"):
     site.write("slow")
     site.everywhere("begin(5)")
     until(lambda: sum(site.everywhere("peers.stats()['loads_joined']")) >= 9)
-    time.sleep(0.5)  # a list joins twice, so its count does not show that all callers wait
+    time.sleep(0.5)  # `cached_many` joins a run twice, so the count does not prove that all callers wait
     site.write(outcome)
     site.everywhere("end()")
     site.everywhere("[call(1) for _ in range(3)]")
@@ -210,11 +210,11 @@ def test_each_figure_of_the_page_agrees_with_the_load(site, observer, open_page,
             return [row.locator("td").all_inner_texts() for row in page.locator(f"#{section} tr.row").all()]
 
         stampede(site)
-        time.sleep(2)  # the next step has another ratio and weight
+        time.sleep(2)  # the next statistics interval has another ratio and weight
         site.everywhere("[call(1) for _ in range(20)]")
         site.write("down")
         site.everywhere("call(2), call(3)")
-        # The rates cover three steps, so the page gets the first snapshot that has all calls, and keeps it.
+        # The rates cover three intervals, so the page gets the first snapshot that has all calls, and keeps it.
         fleet = Fleet(observer._node)
         until(lambda: [row["requests"] for row in fleet.snapshot()["functions"]] == [60])
         seen = fleet.snapshot()
@@ -226,7 +226,7 @@ def test_each_figure_of_the_page_agrees_with_the_load(site, observer, open_page,
         assert [(row[2], row[4]) for row in cells("usage") if row[0] == "shop.f"] == [("91.7 %", "5")]
         assert ODD_SHOWN in page.locator("#functions tr.note").inner_text()
 
-        # The stampede may have left the three steps in neither worker, in one, or in both.
+        # The stampede may be older than those three intervals in neither worker, in one, or in both.
         requests = round(6 * seen["total"]["requests"])
         runs = round(6 * seen["total"]["runs"])
         assert 44 <= requests <= 60

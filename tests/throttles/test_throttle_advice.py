@@ -1,4 +1,4 @@
-"""The top line names what keeps callers out, and advises only what would help."""
+"""The dashboard's top line names what blocks callers, and advises only what would help."""
 
 import contextlib
 import urllib.error
@@ -19,7 +19,7 @@ def http_error(status):
 
 
 def snapshot(peers):
-    """Return the figures without waiting for the next step."""
+    """Return the statistics without waiting for the next interval."""
     figures = peers._node.figures
     figures._step -= 1
     figures.tick()

@@ -1,4 +1,4 @@
-"""`peerage throttle` and `peerage doctor` show the throttles of real workers, and the former steers them."""
+"""`peerage throttle` and `peerage doctor` show the throttles of real workers, and `peerage throttle` controls them."""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""The metrics have a bounded number of series for any number of throttles, and lose no caller."""
+"""The metrics have a bounded number of series for any number of throttles, and still count every caller."""
 
 import contextlib
 
@@ -45,7 +45,7 @@ def test_later_names_are_added_up_and_no_counter_falls(peers, between_scrapes):
     entered = {name: value for (metric, name), value in now.items() if metric == "entered"}
     assert len(entered) == NAMES_MAX + 1
     assert sum(entered.values()) == 6 * (between_scrapes + 1)
-    if between_scrapes < NAMES_MAX:  # otherwise the engine has forgotten its count in between
+    if between_scrapes < NAMES_MAX:  # otherwise the engine has forgotten the count of "main" between the scrapes
         assert entered["main"] == 6
 
 

@@ -18,12 +18,15 @@ from peerage._monitoring.fleet import Fleet
 from peerage.dashboard.answers import Answers
 
 NAME = '<b>"[red]bank'
-TURNED = "<img src=x>\u202eknab"  # the control would show the rest of a line from right to left
+TURNED = "<img src=x>\u202eknab"  # U+202E would show the rest of a line from right to left
 
 
 @pytest.fixture(scope="module")
 def viewer():
-    """Return one of two nodes. Together they have two blocks, a waiter, a refusal, a pause and an open breaker."""
+    """Yield one of two nodes.
+
+    Together they have two callers inside a throttle, a waiter, a refusal, a pause and an open circuit breaker.
+    """
     with testing.fleet(2, timeout=PATIENT_S) as (first, second), ThreadPoolExecutor() as threads:
         second.throttle("paused").pause("1h")
         with contextlib.suppress(KeyError), second.throttle("broken", failures=1):

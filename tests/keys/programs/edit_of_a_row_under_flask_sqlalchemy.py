@@ -1,4 +1,4 @@
-"""A route edits the row of a function that uses Flask-SQLAlchemy's session, and commits. Hits are saved too."""
+"""A route edits a row from a function that uses Flask-SQLAlchemy's session, and commits. Edited hits are saved too."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""Each request chooses its tenant by SET search_path or USE. Only a cache that declares that stores the results."""
+"""Each request chooses its tenant by SET search_path or USE. Results are stored only if the cache declares this."""
 
 # arguments: sqlalchemy async django gevent
 # database: postgresql

@@ -110,7 +110,7 @@ class Finder:
 
 
 async def run_program(shop, seed, peers, counts):
-    """Return what each request of a seed has answered, and the tables after it."""
+    """Return the answer to each request of a seed, and the tables after that request."""
     draw = random.Random(seed)
     tracks = draw.random() < 0.3 and shop.can_track
     cache = peers and peers.cache(f"writes-{seed}", ttl="1h", pickle=True)

@@ -72,7 +72,7 @@ def db():
 
 @pytest.fixture(params=["cached", "cached_many", "get_or_load"])
 def hit(request, peers, db):
-    """Return the row of a hit, whose miss has returned a row of the session."""
+    """Return a row from a cache hit. The earlier miss has returned a row that was attached to the session."""
     cache = peers.cache("c", pickle=True)
     many = cache.cached_many(lambda ids: {1: db.get(Author, 1)})
     find = {
@@ -142,7 +142,7 @@ def read(db, query):
 
 
 def detached_hit(peers, db, load):
-    """Return the row of a hit, whose miss has returned a detached row."""
+    """Return a row from a cache hit. The earlier miss has returned a detached row."""
 
     @peers.cache("c", pickle=True).cached
     def find():
@@ -156,7 +156,7 @@ def detached_hit(peers, db, load):
 
 @pytest.fixture(params=["session=", "add", "merge", "merge without a load"])
 def attached(request, peers, db):
-    """attached(cls, statement) -> the row of a hit in the session, after the statement has outdated it."""
+    """attached(cls, statement) -> a row from a cache hit, attached to the session, which the statement has outdated."""
 
     def get(cls, statement):
         def load():
@@ -242,7 +242,7 @@ def scoped(db):
 
 @pytest.fixture(params=["argument", "attribute", "list", "outer", "scoped", "scoped argument", "scoped loader"])
 def call(request, peers, db):
-    """call() -> the row of a hit, in a call whose session is `db`."""
+    """call() -> a row from a cache hit, in a call whose session is `db`."""
     cache, runs = peers.cache("c", pickle=True), []
     scoped = request.getfixturevalue("scoped") if "scoped" in request.param else None
 
@@ -419,7 +419,7 @@ def test_concurrent_async_calls_keep_their_own_sessions(way, vary):
 
 @pytest.fixture
 def find(peers, db):
-    """find(cls) -> its first row, through a function with `session=`. The session is emptied before."""
+    """find(cls) -> the first row of `cls`, through a function with `session=`. The session is emptied first."""
     cached = peers.cache("c", pickle=True).cached(session="db")(
         lambda db, name: db.get(Base.registry._class_registry[name], 1)
     )
@@ -520,7 +520,7 @@ def test_a_merge_into_another_database_raises_for_other_values_and_its_retry_cop
 
 @pytest.fixture
 def find_detached(peers, db):
-    """find_detached(cls) -> its first row, which another session has loaded."""
+    """find_detached(cls) -> the first row of `cls`, which another session has loaded."""
     db.add(Letter(id=1))
     db.commit()
     db.close()

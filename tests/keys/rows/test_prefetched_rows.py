@@ -1,4 +1,4 @@
-"""The key of a prefetched row leaves out its siblings, until a run of the function has opened them."""
+"""The key of a prefetched row leaves out its sibling rows, until a run of the function has read them."""
 
 import asyncio
 import copy
@@ -94,7 +94,7 @@ def test_a_key_that_was_written_before_another_run_opened_them_is_not_shared(cac
         return total(row)
 
     async def main(rows):
-        calls = list(map(function, rows))  # the keys are written here
+        calls = list(map(function, rows))  # the keys are built here
         return [await call for call in calls]
 
     assert asyncio.run(main([products_of(shop, price__lte=most)[0] for most in (3, 2, 1)])) == [6, 3, 1]

@@ -1,4 +1,4 @@
-"""The key of a SQLAlchemy row covers its database and all that steers its later loads, also if the row is a record."""
+"""The key of a SQLAlchemy row covers its database and all that affects its later loads, even if the row is a record."""
 
 import asyncio
 import dataclasses
@@ -88,7 +88,7 @@ records = pytest.mark.parametrize("model", [DataBlog, ModelBlog])
 
 @pytest.fixture
 def engines(tmp_path):
-    """Each tenant has two equal blogs. The posts of the first have the states "public", "draft" and the tenant."""
+    """Each tenant has the same two blogs. The first blog's posts have the states "public", "draft" and the tenant."""
     made = [sa.create_engine(f"sqlite:///{tmp_path}/{tenant}", poolclass=sa.NullPool) for tenant in TENANTS]
     for tenant, engine in zip(TENANTS, made, strict=True):
         Base.metadata.create_all(engine)
@@ -221,7 +221,7 @@ def test_options_for_the_relationships_of_a_related_row_count(session, read):
     assert [site(), site(filtered), site(filtered)] == [(3, True), (2, True), (2, False)]
     if hasattr(orm, "noload"):
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("warnings.warn", lambda *_, **__: None)  # SQLAlchemy 2.1 deprecates it
+            patch.setattr("warnings.warn", lambda *_, **__: None)  # SQLAlchemy 2.1 deprecates `noload`
             assert site(orm.noload(Blog.posts)) == (0, True)
 
 
@@ -280,7 +280,7 @@ class Page:
 
 
 def counting(decorate):
-    """Return a cached function of one argument, which gives the number of its run."""
+    """Return a cached function of one argument, whose result is the number of the run that has computed it."""
     runs = itertools.count(1)
     return decorate(lambda row: next(runs))
 
@@ -296,7 +296,7 @@ def test_a_primary_key_invalidates_all_versions_of_a_record_and_no_other_row(pee
     assert [number(wrap(row)) for row in rows * 2] == [1, 2, 3] * 2
     number.invalidate(wrap(model(id=1)))
     assert [number(wrap(row)) for row in rows] == [4, 5, 3]
-    asyncio.run(number.ainvalidate(wrap(rows[1])))  # an edit that is taken back finds no old result
+    asyncio.run(number.ainvalidate(wrap(rows[1])))  # a reverted edit finds no outdated result
     assert [number(wrap(row)) for row in rows] == [6, 7, 3]
 
 
@@ -322,7 +322,8 @@ def test_unsaved_records_are_invalidated_one_by_one(cache):
 def test_lists_of_ids_beside_a_record(peers, engines, session, model):
     runs = []
 
-    @peers.cache(transactions=False).cached_many  # or the sessions that are open at an invalidation bypass all
+    # Otherwise the sessions that are open during an invalidation would bypass all results.
+    @peers.cache(transactions=False).cached_many
     def states(ids, blog):
         runs.append(ids)
         return {pk: orm.object_session(blog).get(Post, pk).state for pk in ids}

@@ -1,6 +1,8 @@
 """Random writes of cached rows leave the same tables as without a cache.
 
-PEERAGE_TEST_SEEDS=200 draws more. scripts/suites/sqlalchemy_rows.sh runs them on older versions of SQLAlchemy."""
+PEERAGE_TEST_SEEDS=200 runs more seeds. scripts/suites/sqlalchemy_rows.sh runs these tests on older versions of
+SQLAlchemy.
+"""
 
 import re
 from pathlib import Path

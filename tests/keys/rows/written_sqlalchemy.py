@@ -40,7 +40,7 @@ class Product(Base):
 def models_of_sqlmodel():
     import sqlmodel
 
-    global Hero, Power  # for pickle
+    global Hero, Power  # pickle needs the classes at module level
 
     class Power(sqlmodel.SQLModel, table=True):
         __tablename__ = "written_tag"
@@ -146,7 +146,7 @@ class Shop:
             await self.done(db.close())
 
     async def take_steps(self, finder, source, steps, *, is_scoped):
-        """Get a row, and take these steps. Return how many came before an edit that has raised."""
+        """Get a row, and take these steps. Return how many steps came before an edit raised."""
         db = self.scoped() if is_scoped else self.maker()
         try:
             row = await finder.find(source, 1, db)
@@ -180,7 +180,8 @@ class Shop:
 
         try:
             row = await finder.find(source, pk, db)
-            if attach.endswith("first") or (source == "loader" and not finder.joins):  # it would raise at the edit
+            # A detached row would raise at the edit.
+            if attach.endswith("first") or (source == "loader" and not finder.joins):
                 row = await attached(row)
             for edit in edits:
                 self.edits[edit](row, number)

@@ -1,4 +1,4 @@
-"""An application of Flask with Flask-Login, and two visitors who call its cached functions."""
+"""A Flask application with Flask-Login, and two visitors who call its cached functions."""
 
 import asyncio
 import contextlib
@@ -13,7 +13,7 @@ USERS = {"ann": 1, "bob": 2}
 
 
 class User(flask_login.UserMixin):
-    shop_id = 1  # as Ann's own id
+    shop_id = 1  # the same number as Ann's user id
 
     def __init__(self, name):
         self.name, self.id, self.shop = name, USERS[name], types.SimpleNamespace(id=1)
@@ -33,7 +33,7 @@ def row_of(name):
 
 
 def visits(app, function):
-    """Return what the function gives in a request of each of two visitors, twice."""
+    """Return the function's results in a request of each of two visitors, who both visit twice."""
     found = []
     for name in [*USERS] * 2:
         headers = {"X-User": name, "X-Shop": "1", "Cookie": f"user={name}; shop=1"}

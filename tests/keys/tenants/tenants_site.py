@@ -34,7 +34,7 @@ def choose_tenant(get_response):
 
 
 def by_django_tenants(get_response):
-    """All tenants have one host, or a page's URL alone would keep them apart."""
+    """Take the tenant from a header. All tenants share one host, or else a page's URL alone would keep them apart."""
     from django_tenants.middleware.main import TenantMainMiddleware
 
     middleware = TenantMainMiddleware(get_response)

@@ -1,4 +1,4 @@
-"""With several databases, a result is stored only if its key names each chosen one that its run has read."""
+"""With several databases, a result is stored only if its key names each chosen database that its run has read."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""A `vary` covers only that part of the visitor's languages and locale which it returns."""
+"""`vary` covers only the part of the visitor's languages and locale that its function returns."""
 
 import flask
 import flask_babel

@@ -1,4 +1,4 @@
-"""A read of Flask's request is covered only if `vary` returns it. Logs don't count."""
+"""A read of Flask's request is covered only if `vary` returns the value that was read. Logging does not count."""
 
 import copy
 import io

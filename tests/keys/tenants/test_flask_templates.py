@@ -1,4 +1,4 @@
-"""What a context processor of Flask has read counts when a template or its helper uses the value."""
+"""What a Flask context processor has read counts once a template or a template's helper uses the value."""
 
 import copy
 

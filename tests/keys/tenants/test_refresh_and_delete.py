@@ -1,4 +1,4 @@
-"""With `vary`, a refresh outdates the results of all variants, and a delete spares the set values of the others."""
+"""With `vary`, a refresh invalidates the results of all variants, and a delete spares other variants' set values."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""The rules of docs/data/tenants.md, in one process."""
+"""Tests the rules of docs/data/tenants.md, in one process."""
 
 import asyncio
 import contextlib
@@ -32,7 +32,7 @@ local, variable = threading.local(), contextvars.ContextVar("tenant", default="p
 
 
 def schema():
-    """The tenant as django-tenants keeps it. An event loop has another connection than the request's thread."""
+    """Return the tenant as django-tenants keeps it. An event loop's connection differs from the request thread's."""
     return getattr(connection, "schema_name", "public")
 
 
@@ -68,10 +68,10 @@ def clean(monkeypatch):
     peerage.testing.clean()
     warn_once.cache_clear()
     monkeypatch.delattr(connection, "schema_name", raising=False)  # an earlier test may have left one
-    monkeypatch.setattr(request_thread, "STEPS", 600)  # a thread that waits for the CPU is not busy
+    monkeypatch.setattr(request_thread, "STEPS", 600)  # a thread that only waits for the CPU must not count as busy
     yield
     with contextlib.suppress(AttributeError):
-        del connection.schema_name  # later tests of pages would take it for their tenant
+        del connection.schema_name  # later tests of pages would treat it as their tenant
 
 
 @pytest.fixture
@@ -88,7 +88,7 @@ async def stored_for():
 
 
 async def while_the_thread_waits(work):
-    """Run it while the request's thread waits for it, as a sync view does that hands work to the server's loop."""
+    """Run `work` while the request's thread waits for it, as when a sync view hands work to the server's loop."""
     loop = asyncio.get_running_loop()
     return await sync_to_async(lambda: asyncio.run_coroutine_threadsafe(work(), loop).result())()
 
@@ -239,7 +239,7 @@ def test_a_task_on_a_background_loop_has_the_local_of_the_view_that_made_it(monk
 
 
 def test_tenants_that_ended_threads_have_left_under_their_ids_do_not_count():
-    left_over, mine = ["south", "north", "north"], threading.local()  # as in a dict by `threading.get_ident`
+    left_over, mine = ["south", "north", "north"], threading.local()  # as in a dict keyed by `threading.get_ident`
 
     def tenant():
         if not hasattr(mine, "tenant"):
