@@ -1,6 +1,6 @@
-"""The core stays small, knows no other library, and asks features only through small seams.
+"""The core stays small, knows no other library, and calls features only through small interfaces (seams).
 
-The contract in pyproject.toml checks its imports, and test_without_features.py runs it alone.
+The contract in pyproject.toml checks the core's imports, and test_without_features.py runs the core alone.
 """
 
 import ast
@@ -77,7 +77,7 @@ def test_that_check_finds_a_name_in_code_but_not_in_a_docstring(code):
 
 
 def seams():
-    """Return each seam of the core, with its protocol."""
+    """Return each seam (an interface through which the core calls a feature), with its protocol."""
     found = []
     for path in core_files():
         if re.search(r"^\w+.* = Seam\(", path.read_text(), re.MULTILINE):

@@ -16,12 +16,12 @@ import peerage.http
 import peerage.testing
 
 STREAMS = 24
-PARTS = 10  # boto3 sends 80 MB in so many parts, all at once
+PARTS = 10  # boto3 sends 80 MB in this many parts, all at once
 PAGES = "README.md", "docs/start/shield-an-upstream.md", "docs/shield/http-clients.md"
 
 
 def first_examples():
-    """Return the options of each call or entry that a page has before its details, and of the package's docstring."""
+    """Return the options of each page's first `upstream` calls or UPSTREAMS entries, and of the package's docstring."""
     sources = [re.search(r"peerage\.http\.upstream\(.*", peerage.http.__doc__)[0]]
     for page in PAGES:
         naming = [source for _, source in blocks(ROOT / page, "python") if re.search(r"upstream\(|UPSTREAMS", source)]

@@ -1,4 +1,4 @@
-"""The examples that people copy first, as their pages have them, against a 404, a 429, a 500 and a hang."""
+"""Runs the examples that people copy first, as the docs show them, against a 404, a 429, a 500 and a hang."""
 
 import asyncio
 import functools
@@ -65,7 +65,10 @@ def upstream():
 
 
 def source_of(page, upstream, *words):
-    """Return a .py file or a page's blocks of Python, or those with one of these words, for this upstream."""
+    """Return the code of a .py file or of a page's Python blocks, adapted to this upstream.
+
+    With `words`, only the blocks that contain one of them count.
+    """
     file = ROOT / page
     sources = [file.read_text()] if file.suffix == ".py" else [source for _, source in blocks(file, "python")]
     chosen = [source for source in sources if not words or any(word in source for word in words)]
@@ -95,7 +98,7 @@ def example(upstream, monkeypatch):
         if hangs:
             source = re.sub(r"(timeout|total)=\d+\)", r"\1=0.5)", source)
         module = types.ModuleType("example")
-        module.peerage = peerage  # a page imports it only in its first block
+        module.peerage = peerage  # a page imports peerage only in its first block
         monkeypatch.setitem(sys.modules, "example", module)
         exec(compile(source, page, "exec"), vars(module))
         return module
@@ -164,12 +167,12 @@ FAILURES = OSError, asyncio.TimeoutError, httpx.HTTPError, peerage.ThrottledErro
 
 
 def for_each(examples):
-    """Run a test for each example. A test that moves the clock needs a process of its own, so these share one."""
+    """Run a check for each example. A test that moves the clock needs its own process, so the examples share one."""
 
     def decorate(check):
         def test(example, upstream):
             for make in examples:
-                print(make.__name__)  # a failure shows which it was
+                print(make.__name__)  # on a failure, this shows which example failed
                 check(functools.partial(make, example, upstream), upstream)
 
         return pytest.mark.moves_clock(test)

@@ -1,4 +1,4 @@
-"""The README's quick start and docs/start/install.md, typed into bash as they stand, in a new virtual environment.
+"""Runs the README's quick start and docs/start/install.md verbatim in bash, in a new virtual environment.
 
 Only the surroundings differ from a user's: pip's index is a local folder, the ports are free ones, the compiler does
 not optimize, and `sudo` records its arguments. scripts/clean_room.sh runs the two scripts on a bare system.
@@ -105,7 +105,7 @@ def see_two_workers_share(folder, env):
 
 
 def test_the_first_screen_runs_in_a_clone_and_from_its_wheel(clone, project, env, tmp_path):
-    """One test, so that the engine is compiled once."""
+    """Both cases share one test, so that the engine is compiled only once."""
     bash(INSTALL, tmp_path, env | {"URL": str(clone.rename(tmp_path / "origin"))})
     program, verb, *packages = (tmp_path / "sudo").read_text().split()
     assert (program, verb) == ("apt-get", "install")

@@ -1,4 +1,4 @@
-"""What a process loads. pyproject.toml says which module may import which."""
+"""Tests which modules a process loads. pyproject.toml says which module may import which."""
 
 import subprocess
 import sys

@@ -35,7 +35,7 @@ def first_column(text):
 
 
 def links(page):
-    """(file, anchor) of each link within the repository."""
+    """Yield the file and the anchor of each link within the repository."""
     for file, anchor in re.findall(r'(?:\]\(|src=")([^)"#:]*)(?:#([^)]*))?[)"]', BLOCK.sub("", page.read_text())):
         yield (page.parent / file).resolve() if file else page, anchor
 
@@ -87,7 +87,7 @@ def test_the_index_lists_each_page_once_under_its_folder():
     _, *groups = text_of("README").split("\n## ")
     listed = [
         (group.split()[0].lower(), page)
-        for group in groups[:-1]  # the last one is for developers
+        for group in groups[:-1]  # the last group is for developers
         for page in re.findall(r"\]\((\w.*?)\)", group)
     ]
     pages = [page.relative_to(ROOT / "docs") for page in FOR_USERS if page.name != "README.md"]
@@ -199,24 +199,24 @@ def test_nothing_advises_to_install_peerage_from_an_index():
 
 
 def joined(path):
-    """The source, with adjacent string literals made one."""
+    """Return the source, with adjacent string literals joined."""
     return re.sub(r'"\s*\n\s*f?"', "", path.read_text())
 
 
 def documented_lines():
-    """The fixed parts of each log line of the manual."""
+    """Return the fixed parts of each log line that the manual lists."""
     lines = first_column(section_of("reference/metrics-and-logs", "Log lines"))
     return [[part.strip(" :(),") for part in line.split("...")] for line in lines]
 
 
 def test_documented_log_lines_exist():
-    headers = (ROOT / "native/core").rglob("*.h")  # they define the texts that several lines share
+    headers = (ROOT / "native/core").rglob("*.h")  # the headers define the texts that several log lines share
     said = "".join(map(joined, [*ENGINE, *headers, *PACKAGE.rglob("*.py")]))
     assert not [part for line in documented_lines() for part in line if part not in said]
 
 
 def logged_warnings():
-    """The format of each warning or error that is logged with a literal one, and without a traceback."""
+    """Yield the format of each warning or error that is logged with a literal format, and without a traceback."""
     for path in ENGINE:
         source = re.sub(r'"\s*PRIu64\s*"', "d", joined(path))
         yield from re.findall(r'LOG_(?:WARNING|ERROR),\s*"((?:[^"\\]|\\.)+)', source)

@@ -28,7 +28,7 @@ def is_module(name):
 
 
 def is_current(name):
-    """Return whether a name is that of a module, or is what a class gives as its own module and name."""
+    """Return whether a name is a module's name, or matches a class's own module and name."""
     if is_module(name):
         return True
     module, _, attribute = name.rpartition(".")

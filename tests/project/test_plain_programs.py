@@ -1,4 +1,4 @@
-"""A program without a database loads no rule of `_databases`, and one that imports its ORM late loses nothing."""
+"""A program without a database loads no rule of `_databases`. A program that imports its ORM late loses nothing."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""The README's application, with its two settings and with sessions added, through an edit and a deploy."""
+"""Runs the README's application, with its two settings and with sessions added, through an edit and a deploy."""
 
 import re
 import secrets
@@ -34,7 +34,7 @@ print(app.report(7), end="")
 
 def test_two_settings_carry_sessions_and_new_code_through_a_deploy(spawn, ports, tmp_path):
     assert re.findall(r"(\w+)=", SERVE) == ["ENABLE_PEERS", "PEER_SECRET"]
-    # The other variables only keep this test apart from its neighbours.
+    # The other variables only isolate this test from other tests.
     apart = {"PEER_PORT": ports.base, "PEER_LISTEN": "127.0.0.1", "PEER_TIMEOUT": PATIENT_S, "HOME": tmp_path}
     env = changed(
         clean_environment(), ENABLE_PEERS="true", PEER_SECRET=secrets.token_hex(32), XDG_STATE_HOME=None, **apart

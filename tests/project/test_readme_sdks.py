@@ -1,4 +1,4 @@
-"""The README's examples and the recipe for Django with real SDKs, as they stand, against mocks of OpenAI and S3."""
+"""Runs the README's examples and the recipe for Django verbatim, with real SDKs, against mocks of OpenAI and S3."""
 
 import json
 import os
@@ -88,7 +88,10 @@ def apis():
 
 @pytest.fixture
 def start(apis, serve, tmp_path):
-    """start() -> a server of the recipe's site. Only its origins differ, and the pattern as the recipe for S3 says."""
+    """start() -> a server of the recipe's site.
+
+    Only the origins differ from the recipe, and the path pattern, which is changed as the recipe for S3 says.
+    """
     model, bucket = (api.url for api in apis.values())
     settings = SETTINGS.replace("https://api.openai.com", model).replace("/thumbnails/", "/photos/thumbnails/")
     (tmp_path / "mysite").mkdir()

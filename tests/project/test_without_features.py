@@ -154,7 +154,8 @@ assert count() == count() and count()[0] == 0
 connection.cursor().execute("INSERT INTO items VALUES (1)")
 assert count()[0] == 1
 """
-# The modules that only offer a part of the absent feature, and the program that shows that the other one works.
+# Maps each absent feature to the modules that only expose a part of it, and to a program that shows that the other
+# feature works.
 WITHOUT = {
     "http": (["peerage._cli.upstreams"], TABLES),
     "_databases": (

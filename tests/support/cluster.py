@@ -13,7 +13,7 @@ from rig.releases import PRESENT, python
 from rig.workers import stop
 
 PROGRAM = "import write_worker; write_worker.main()"
-MARKS = "\0marks"  # the owner of this channel tells the others of each `clear` and `invalidate_tag`
+MARKS = "\0marks"  # the owner of this channel tells the other workers of each `clear` and `invalidate_tag`
 
 
 class Cluster:
@@ -70,7 +70,7 @@ class Cluster:
                 run(*self.hosts.command(target, "nft", "delete table inet split"))
 
     def isolated(self, *hosts):
-        """Return a context manager that cuts each of these hosts off from all other hosts."""
+        """Return a context manager that partitions each of these hosts from all other hosts."""
         ways = itertools.permutations(range(len(self.hosts.names)), 2)
         return self.dropping(way for way in ways if set(way) & set(hosts))
 

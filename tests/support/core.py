@@ -1,4 +1,4 @@
-"""The core of the Python package and its features, as the import contract in pyproject.toml lists them."""
+"""Describes the core of the Python package and its features, as the import contract in pyproject.toml lists them."""
 
 import shutil
 import sys

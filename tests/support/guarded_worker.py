@@ -1,4 +1,4 @@
-"""A worker whose requests pass a circuit breaker on their way to an upstream of its own."""
+"""A worker whose requests go through a circuit breaker to the worker's own upstream."""
 
 import contextlib
 import http.server

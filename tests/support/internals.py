@@ -13,7 +13,7 @@ FORMER = {
 
 
 def internal(path):
-    """Return a module, given its present path below `peerage`."""
+    """Return a module, given its current path below `peerage`."""
     for release, paths in FORMER.items():
         if RELEASE < release and (moved := next(filter(path.startswith, paths), None)):
             path = paths[moved] + path.removeprefix(moved)

@@ -1,4 +1,4 @@
-"""Tells a leak from what the threads of earlier tests allocate now and then."""
+"""Distinguishes a leak from the occasional allocations of threads that earlier tests have left."""
 
 
 def growths(held_after, first, then):

@@ -1,4 +1,4 @@
-"""A worker with a function, view or cache of each kind for each cause of misses. Its name is `KIND_CAUSE`."""
+"""A worker with a function, view or cache of each kind for each cause of misses. Each is named `KIND_CAUSE`."""
 
 import asyncio
 import os
@@ -28,15 +28,15 @@ CAUSES = ("new", "expired", "evicted", "invalidated", "not_shared", "not_stored"
 BRIEF_S = 0.002
 BIG = 100_000
 requests = RequestFactory()
-subjects = {}  # by name: a function of the cause, an id and a time, which asks once and may return a coroutine
-invalidators = {}  # by name: a function of the id
+subjects = {}  # maps a name to a function of (cause, id, time), which makes one call and may return a coroutine
+invalidators = {}  # maps a name to a function that invalidates an id
 
 
 def result(cause, pk, now=0):
     if cause == "not_stored":
         raise LookupError(pk)
     if cause == "healthy":
-        time.sleep(0.01)  # or a hit would save nothing
+        time.sleep(0.01)  # otherwise a hit would save no time
     return threading.Lock() if cause == "not_shared" else bytes(BIG if cause == "evicted" else 100)
 
 
@@ -73,7 +73,7 @@ def add_functions(cause):
 
 
 def add_useless_functions():
-    """Add functions whose decorator can go: below a cached caller with the same tag, or with a costly key."""
+    """Add functions that gain nothing from caching: below a cached caller with the same tag, or with a costly key."""
     for kind, function in ("plain", result), ("async", aresult), ("list", results):
         decorate = cache.cached_many if kind == "list" else cache.cached
         inner = decorate(name=f"{kind}_absorbed", tags=[kind])(function)
@@ -197,7 +197,7 @@ loop = asyncio.new_event_loop()
 
 
 def ask(*calls):
-    """Make each call, a name and an id, so that it misses for the cause in the name."""
+    """Make each call, given as a name and an id, so that it misses for the cause in its name."""
     for name, pk in calls:
         cause = name.partition("_")[2]
         if cause in ("invalidated", "absorbed"):
@@ -211,7 +211,7 @@ def ask(*calls):
 
 
 def time_runs_by_cpu():
-    """Leave the waits for the CPU out of the time of runs. One such wait would outweigh the keys of a few runs."""
+    """Measure runs in CPU time. One wait for the CPU would outweigh the cost of the keys of a few runs."""
     internal("_node.usage").time = types.SimpleNamespace(monotonic=time.thread_time, time=time.time)
 
 

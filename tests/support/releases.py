@@ -1,4 +1,7 @@
-"""Earlier releases, taken from git history and kept under build/releases. As a program, it builds the last."""
+"""Provides earlier releases, taken from git history and kept under build/releases.
+
+Run as a program, this file builds the last release.
+"""
 
 import contextlib
 import fcntl
@@ -13,19 +16,19 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "build" / "releases"
 
-# What each release has stored is in tests/recordings. Only LAST runs in the gate, or in a fleet with the present code.
+# tests/recordings has what each release has stored. Only LAST runs in the gate, or in a fleet with the current code.
 FIRST = "12028b4"
 PROTOCOL_1 = "f43e0bc"
 V0_2 = "588afd2"  # 0.2.0: protocol 2, snapshots and journals of version 1
 V0_3 = "4ef9f70c"  # 0.3.0: journals of version 2, values in pieces, Redis values guarded against eviction
-V0_4 = "d424e01b"  # 0.4.0: stamps of results, cards in the state directory, the key exchange
+V0_4 = "d424e01b"  # 0.4.0: code fingerprints of results, endpoint files in the state directory, the key exchange
 V0_5 = "75810a49"  # 0.5.0: frozendicts, signposts of pages, folders of sites
-V0_6 = "f3ff4747"  # 0.6.0: keys of rows, windows
-V0_7 = "4515dbfb"  # 0.7.0: dependent results, the ledger, windows of version 2
-V0_8 = "d13e32fe"  # 0.8.0: names of slices, the values of the poller
-V0_9 = "c89b84e9"  # 0.9.0: files of hosts and spares, widened results
+V0_6 = "f3ff4747"  # 0.6.0: keys of rows, shared-memory mirrors (windows)
+V0_7 = "4515dbfb"  # 0.7.0: dependent results, the invalidation log, shared-memory mirrors of version 2
+V0_8 = "d13e32fe"  # 0.8.0: names of row dependencies, the values of the poller
+V0_9 = "c89b84e9"  # 0.9.0: files of hosts and of spilled values, widened results
 V0_10 = "2feecdc9"  # 0.10.0: `*.listed` files
-V0_11 = "0c6abba3"  # 0.11.0: saved throttles, version 2 of the SYNC annex, the side record's extension
+V0_11 = "0c6abba3"  # 0.11.0: saved throttles, version 2 of the SYNC annex, the partition record's extension
 V0_12 = "042fd99f"  # 0.12.0: revision 2 of the throttles' records, saved pauses, the entries of shielded clients
 V0_13 = "eea922d2"  # 0.13.0: revision 3 of those records, saved causes, HTTP keys 2, the default state directory
 V0_14 = "381aca17"  # 0.14.0: revision 4 of those records, HTTP keys 3 and entries 2, routes, rows 3, links, boards
@@ -103,5 +106,5 @@ def python(release, code):
 
 
 if __name__ == "__main__":
-    with contextlib.suppress(pytest.skip.Exception):  # its tests say why they are skipped
+    with contextlib.suppress(pytest.skip.Exception):  # the release's tests say why they are skipped
         built(LAST)

@@ -1,4 +1,4 @@
-"""A fleet on a simulated clock. Its workers keep real figures, and only the engine's part is made up."""
+"""A fleet on a simulated clock. Its workers keep real statistics, and only the engine's part is faked."""
 
 import contextlib
 import json
@@ -47,7 +47,10 @@ class SimulatedWorker:
 
 
 class SimulatedFleet:
-    """`failing` has the share of each function's runs that fail, and `rates` their runs a second in the whole fleet."""
+    """Simulates the workers of a fleet.
+
+    For each function, `failing` has the share of runs that fail, and `rates` the runs per second in the whole fleet.
+    """
 
     def __init__(self, peers, monkeypatch, random, functions=FUNCTIONS):
         self.clock = Clock()
@@ -58,11 +61,11 @@ class SimulatedFleet:
         self._random = random
         self._ticks = 0
         self._said = {}
-        self._deaths = []  # as the host's files have them
+        self._deaths = []  # the deaths as the host's files record them
         self.workers = []
         self.rates = dict.fromkeys(functions, 8)
         self.failing = {}
-        self.throttles = {}  # the fields of each report that differ from an idle one
+        self.throttles = {}  # for each throttle, the fields in which its report differs from an idle report
         for number in range(4):
             self.start(f"10.0.0.1:{7946 + number}")
         self.wait(10)
@@ -82,7 +85,7 @@ class SimulatedFleet:
             worker.figures.hear(level, line)
 
     def kill(self, worker, *, is_missed=True):
-        """Kill a worker, and replace it. If that is quick, nobody has missed the old one."""
+        """Kill a worker, and replace it. Without `is_missed`, that is so quick that no other worker sees it down."""
         self._die(worker)
         if is_missed:
             self.log(f"{worker.address} is down")
@@ -108,7 +111,7 @@ class SimulatedFleet:
             self.start(worker.address)
 
     def wait(self, seconds):
-        """Let time pass. Each worker ticks once a second at a moment of its own, and the monitor asks in each step."""
+        """Let time pass. Each worker ticks once a second at its own offset, and the monitor polls in each step."""
         for _ in range(round(seconds / TICK_S)):
             self.clock.now += TICK_S
             self._ticks += 1

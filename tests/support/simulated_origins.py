@@ -11,7 +11,7 @@ from peerage.http._caching.origin_counts import Origin
 
 ORIGINS = "https://chat.example", "https://feed.example"
 STREAM_PARTS = 4
-FIRST_OUTCOME = 3  # of `enum http_outcome`
+FIRST_OUTCOME = 3  # the first outcome's value in `enum http_outcome`
 
 
 @dataclasses.dataclass
@@ -24,10 +24,10 @@ class Upstream:
     status: int = 200
     takes_s: float = 0
     rate: float = 4
-    is_refused: bool = False  # by a limit of its throttle
-    gap_s: float | None = None  # it streams its answers, with this time between their parts
-    spread: float = 1  # an answer takes up to so many times as long, or as short
-    stray: tuple[int, ...] = ()  # the statuses that some visitors get, each a tenth of them
+    is_refused: bool = False  # whether a limit of the origin's throttle refuses the requests
+    gap_s: float | None = None  # if set, the origin streams its responses, with this time between their parts
+    spread: float = 1  # a response is slower or faster by up to this factor
+    stray: tuple[int, ...] = ()  # statuses that some visitors get; each status goes to a tenth of them
     due: float = 0
 
 
@@ -36,23 +36,25 @@ class Fetch:
     upstream: Upstream
     counts: Origin
     sending: object
-    since: float  # when it has last heard of the upstream
-    takes_s: float | None  # None: as long as its upstream does
+    since: float  # when the fetch last heard from the upstream
+    takes_s: float | None  # None means that the upstream's `takes_s` applies
     factor: float
     parts: int = 0
 
 
 class FleetWithOrigins(SimulatedFleet):
-    """`outcomes` has what the callers of each origin have got. An origin whose throttle is paused refuses them.
+    """A simulated fleet that calls origins. `outcomes` counts what the callers of each origin have got.
 
-    `upstreams` has one kind for each origin, under its name, unless the test passes `kinds`."""
+    Calls are refused while their origin's throttle is paused. `upstreams` has one kind of request for each origin,
+    under the origin's name, unless the test passes `kinds`.
+    """
 
     def __init__(self, peers, monkeypatch, random, kinds=None):
         self.upstreams = kinds or {
             origin: Upstream(origin, method) for origin, method in zip(ORIGINS, ("POST", "GET"), strict=True)
         }
         self.outcomes = {origin: Counter() for origin in ORIGINS}
-        self.sent = Counter()  # by kind
+        self.sent = Counter()  # counts the requests by kind
         self.timeout_s = 60
         self._open = []
         named = {origin: upstreams.NamedUpstream(origin, "c", is_called=True) for origin in ORIGINS}

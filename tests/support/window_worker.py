@@ -1,4 +1,4 @@
-"""A worker (see write_worker.py) with commands for the tests of windows."""
+"""A worker (see write_worker.py) with commands for the tests of windows (shared-memory mirrors)."""
 
 import ctypes
 import errno
@@ -23,7 +23,7 @@ def counts():
 
 
 def counted(before, found):
-    """Return what a read has found, how many of its keys windows have answered, and how many requests it sent."""
+    """Return a read's result, how many of its keys came from shared-memory mirrors, and how many requests it sent."""
     return [found, *(now - then for now, then in zip(counts(), before, strict=True))]
 
 

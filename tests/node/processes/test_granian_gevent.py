@@ -44,4 +44,4 @@ def test_greenlets_share_one_load_and_a_reload_keeps_its_value(tmp_path):
         with concurrent.futures.ThreadPoolExecutor(3) as clients:
             assert list(clients.map(server.get, ["/"] * 3)) == [1, 1, 1]
         server.reload()
-        assert server.get("/") == 1  # a load would wait for two more callers
+        assert server.get("/") == 1  # a new load would wait for two more callers

@@ -1,4 +1,7 @@
-"""One host's set values across crashes. The simulator tries far more moments; these have real files and processes."""
+"""One host's set values survive crashes.
+
+The simulator tries far more crash points, but these tests use real files and processes.
+"""
 
 import functools
 import itertools
@@ -35,7 +38,7 @@ def command(shell, state):
 
 @pytest.fixture
 def start(command):
-    """start(count) -> workers that share their keys, and a whole journal."""
+    """start(count) -> workers that have divided the keys among themselves, and whose journal is complete."""
 
     def start(count=1, journal_state=WHOLE, **changes):
         workers = [command(PEER_ROLE="worker", **changes) for _ in range(count)]
@@ -106,7 +109,7 @@ def test_a_survivor_misses_nothing_when_workers_die_with_all_who_watched_them(st
     survivor, *others = start(8)
     fill(survivor)
     for worker in others:
-        worker.process.send_signal(signal.SIGSTOP)  # so that none tells of another's end
+        worker.process.send_signal(signal.SIGSTOP)  # so that no worker reports another's death
     kill(*others)
     assert survivor(f"sessions.get_many({KEYS})") == FILLED
     assert survivor("len(peers.members()), peers.stats()['reads_unanswered']") == (1, 0)
@@ -114,7 +117,7 @@ def test_a_survivor_misses_nothing_when_workers_die_with_all_who_watched_them(st
 
 @pytest.mark.alone
 def test_a_read_that_gives_up_is_counted_and_logged(start):
-    """Its limit ends long before the stopped replicas count as dead."""
+    """The read's time limit passes long before the stopped replicas count as dead."""
     reader, *others = start(3, PEER_TIMEOUT=0.1, PEER_LOAD_TIMEOUT=0.5)
     fill(reader)
     for worker in others:
@@ -126,7 +129,7 @@ def test_a_read_that_gives_up_is_counted_and_logged(start):
 
 
 def test_reads_of_keys_with_copies_miss_nothing_while_both_replicas_die(start):
-    """Nobody keeps a copy of a number that was just incremented, so each read travels."""
+    """Nobody keeps a copy of a number that was just incremented, so each read goes to a replica."""
     survivor, *others = start(3)
     survivor(f"[cache.incr(key, initial=0) for key in {KEYS}]; import concurrent.futures, itertools; 0")
     reads = f"(cache.get(key) for key in itertools.takewhile(lambda _: goes_on, itertools.cycle({KEYS})))"
@@ -150,7 +153,7 @@ def test_a_batch_of_any_size_counts_between_stop_and_start(start, command):
 
 @pytest.mark.slow
 def test_batches_among_many_workers_reach_both_replicas_and_the_files(start):
-    """With so many, some owners get their keys a round later."""
+    """With this many workers, some owners get their keys a round later."""
     workers = start(20, PEER_PORT_RANGE=20)
     for first in range(0, 200, 40):
         workers[0](f"sessions.set_many({{str(n): n for n in range({first}, {first + 40})}}); 0")
@@ -217,7 +220,7 @@ def test_a_damaged_file_of_results_costs_no_set_value(start, state, at):
 
 
 def is_synced(log):
-    """Its head has its size at the last fsync."""
+    """Return whether the whole log is synced. The log's header records its size at the last fsync."""
     return int.from_bytes(log.read_bytes()[29:37], "big") == log.stat().st_size
 
 
@@ -251,7 +254,7 @@ def test_a_write_that_needs_a_new_log_waits_for_descriptors(start):
 
 
 def test_a_member_without_a_marker_voids_nothing_while_it_may_be_dead(start, command, state):
-    """So a worker looks to one that has missed its leaving."""
+    """This is how a worker that has left looks to another worker that has missed its departure."""
     (worker,) = start()
     fill(worker)
     markers, lineage = set(state.rglob("*.member")), list(state.rglob("*.lineage"))
@@ -264,7 +267,7 @@ def test_a_member_without_a_marker_voids_nothing_while_it_may_be_dead(start, com
 
 
 def test_a_compaction_that_fails_leaves_its_sources(start, command, secret, state):
-    """A rotation of the secret calls for one."""
+    """A rotation of the secret triggers a compaction."""
     rotating = f"{secrets.token_hex(32)},{secret}"
     (worker,) = start()
     fill(worker)
@@ -272,7 +275,7 @@ def test_a_compaction_that_fails_leaves_its_sources(start, command, secret, stat
     worker = command(PEER_ROLE="worker", PEER_SECRET=rotating)
     worker("import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (4000, 4000)); me(); 0")
     until(lambda: list(state.glob("*.journals/live/older/*")))
-    time.sleep(0.5)  # nothing shows the failure
+    time.sleep(0.5)  # the failure leaves no sign to wait for
     kill(worker)
     assert start(PEER_SECRET=rotating)[0](f"sessions.get_many({KEYS})") == FILLED
 
@@ -362,7 +365,7 @@ def test_an_unwritable_directory_is_named_at_the_start_and_by_the_doctor(start, 
     assert f"PEER_STATE_DIR {folder} can't be written (Not a directory)" in said
 
 
-OBEY_PERMISSIONS = (  # also as root
+OBEY_PERMISSIONS = (  # works even for root
     "import ctypes; getattr(ctypes.CDLL(None), 'capset', max)((ctypes.c_uint32 * 2)(0x20080522), bytes(24)); 0"
 )
 
@@ -387,7 +390,7 @@ def test_a_delete_while_the_files_are_read_only_is_not_undone(command, state, jo
         worker = process(writer)
     chmod("a-w")
     if writer != "running":
-        state.chmod(0o700)  # or else the start is refused
+        state.chmod(0o700)  # otherwise the start is refused
     worker("sessions.delete('8'); 0")
     assert worker("sessions.get('8'), sessions.incr('new', initial=0)") == (None, 1)
     kill(worker)
@@ -442,7 +445,7 @@ def test_a_command_that_only_reads_leaves_the_journal_on_a_bad_disk(start, comma
     guest(OBEY_PERMISSIONS)
     subprocess.run(["chmod", "u+w" if lacks == "room" else "a-w", *logs(state)], check=True)
     assert guest("sessions.get('8')") == 8
-    until(lambda: lacks != "room" or list(state.glob("*.journals/live/older/*")))  # it tries a compaction
+    until(lambda: lacks != "room" or list(state.glob("*.journals/live/older/*")))  # the guest tries a compaction
     guest.exit()
     assert start()[0](f"sessions.get_many({KEYS})") == FILLED
 
@@ -458,7 +461,7 @@ def test_a_slow_disk_delays_a_write_and_no_read(start, command, bad_disk):
     fill(worker)
     block_a_write(guest, bad_disk["SLOW_DISK"])
     assert guest("sessions.get('8'), sessions.get('7')") == (8, None)
-    time.sleep(2)  # the write's first request runs out
+    time.sleep(2)  # the write's first request times out
     assert guest("sessions.get('8'), job.done()") == (8, False)
     bad_disk["SLOW_DISK"].unlink()
     assert guest("job.result()") == 10

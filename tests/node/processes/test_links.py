@@ -1,4 +1,4 @@
-"""No start abandons its saved cache in silence, or takes the cache of another deployment."""
+"""A starting worker never abandons its saved cache silently, and never takes the cache of another deployment."""
 
 import re
 import secrets
@@ -19,7 +19,7 @@ OBEY_PERMISSIONS = (
 
 @pytest.fixture
 def process(shell, tmp_path):
-    """process(**changes) -> a Shell with a home, and room for a second deployment's ports."""
+    """process(**changes) -> a Shell with a home directory, and room for a second deployment's ports."""
     home = {"HOME": tmp_path / "home", "XDG_STATE_HOME": None, "PEER_PORT_RANGE": 4}
     return lambda **changes: shell(**home | changes)
 
@@ -37,7 +37,7 @@ def once(process):
 
 @pytest.fixture
 def refusal(once, peer_env, tmp_path):
-    """refusal(**changes) -> the message with which a worker and a command are refused, and which the doctor finds."""
+    """refusal(**changes) -> the message that refuses both a worker and a command, and that `doctor` reports too."""
 
     def find(**changes):
         said = once(START, **changes)
@@ -182,14 +182,14 @@ def test_the_default_directory_of_the_last_release_survives_an_upgrade_and_a_rol
 
 @pytest.mark.parametrize("release", [V0_13, LAST])
 def test_an_upgrade_does_not_abandon_the_default_directory(once, tmp_path, release):
-    """Release 0.13.0 has made no links."""
+    """Release 0.13.0 created no symlinks."""
     once(STORE, release=release)
     assert str(tmp_path / "home") in once(START, STATE_DIRECTORY=tmp_path / "unit")
 
 
 @pytest.mark.parametrize(("writer", "reader"), [*((release, PRESENT) for release in since(V0_14)), (PRESENT, LAST)])
 def test_the_link_of_another_release_leads_to_its_directory(writer, reader, recorded, once, tmp_path, base_port):
-    """A link has the test's port and folder, so the recording has only the rest of its name."""
+    """A symlink's path contains the test's port and folder, so the recording keeps only the rest of that path."""
     home, state = tmp_path / "home", tmp_path / "state"
 
     def write():

@@ -1,4 +1,4 @@
-"""Only the application's own values, and files that may hold some, keep a start from leaving a directory behind."""
+"""A start refuses to abandon a state directory only if it holds the application's own values, or files that may."""
 
 import os
 import re
@@ -47,7 +47,7 @@ def env(peer_env, tmp_path):
 
 @pytest.fixture
 def once(env):
-    """once(code, **changes) -> what a worker prints that runs the code, or its refusal."""
+    """once(code, **changes) -> the output of a worker that runs the code, or the message that refuses the worker."""
 
     def run(code="", release=PRESENT, **changes):
         done = subprocess.run(python(release, START + code), env=env(**changes), capture_output=True, text=True)
@@ -91,7 +91,7 @@ def test_a_return_to_the_old_directory_revives_no_result(once, tmp_path, journal
     once(RECORDS, PEER_JOURNAL=journal)
     (tmp_path / "price").write_text("20")
     assert once("price.invalidate()", PEER_STATE_DIR=tmp_path / "new", PEER_ROLE=role) == ""
-    for path in (tmp_path / "new").glob("*.journal"):  # the last release takes any saved record for a session
+    for path in (tmp_path / "new").glob("*.journal"):  # the last release mistakes any saved record for a session
         path.unlink()
     assert once("print(price())", back) == "20"
 
@@ -117,7 +117,7 @@ def test_a_damaged_file_of_throttles_is_named_and_costs_no_session(once, env, tm
     assert done.stdout == "1\n" and done.stderr.count(str(path)) == 1
 
 
-# The process stays root, but obeys permissions, so the files of another user are closed to it.
+# The process stays root, but obeys permissions, so it can't access the files of another user.
 OBEY_PERMISSIONS = "import ctypes; ctypes.CDLL(None).capset((ctypes.c_uint32 * 2)(0x20080522), bytes(24))\n"
 needs_root = pytest.mark.skipif(os.geteuid() != 0 or sys.platform != "linux", reason="it needs root on Linux")
 

@@ -36,7 +36,7 @@ async def asgi(scope, receive, send):
         await send({"type": "http.response.start", "status": 200, "headers": []})
         await send({"type": "http.response.body", "body": str(await cache.aget("key")).encode()})
 """
-# It imports peerage at its first request, as Django imports a cache backend.
+# This site imports peerage at its first request, as Django imports a cache backend.
 LAZY_SITE = """
 def wsgi(environ, start_response):
     if environ["PATH_INFO"] == "/health":
@@ -183,7 +183,7 @@ def test_a_refusal_in_a_request_fails_only_the_requests_that_use_peerage(run, tm
     (tmp_path / "lazy.py").write_text(first_line + LAZY_SITE)
     process = run(server, site="lazy", **changes)
     until(lambda: try_fetch(process.port, "/health"), what=process.log.read_text)
-    for _ in range(8):  # they outlast the start of an idle worker
+    for _ in range(8):  # these requests outlast the start of an idle worker
         answer = try_fetch(process.port)
         assert answer is None or answer.status >= 500
         time.sleep(0.25)
@@ -213,7 +213,7 @@ def test_a_private_cache_that_is_meant_is_served(run, server, workers, changes):
         process.await_log("ready.")
     else:
         assert until(lambda: try_fetch(process.port), what=process.log.read_text).text == "None"
-    if server == "granian":  # it never stops a worker that has got the signal while it was still starting
+    if server == "granian":  # granian never stops a worker that got the signal while it was still starting
         process.await_log("Started worker", workers)
     assert process.poll() is None and not process.logged("SettingError")
     process.send_signal(signal.SIGINT)
@@ -285,7 +285,7 @@ def test_a_clean_test_needs_no_switch(peer_env):
 
 
 def secret_with_the_same_id(saved, tmp_path, settings):
-    """The id of a secret in a file is one byte, so one typo in 256 has the right one."""
+    """Return another secret with the same id as the saved one. The id is one byte, so one typo in 256 keeps it."""
     (path,) = [path for path in saved if path.suffix in (".snapshot", ".log")]
     wanted = saved[path][5 if path.suffix == ".snapshot" else 4]
     with (tmp_path / "probe").open("w+b") as probe:

@@ -1,4 +1,4 @@
-"""A worker that shuts down gives a scheduled run its server's graceful timeout."""
+"""A worker that shuts down lets a scheduled job run for up to its server's graceful timeout."""
 
 import contextlib
 import os
@@ -11,7 +11,7 @@ from rig import until
 
 from peerage._node.processes._servers import granian
 
-# A run takes SECONDS from when the test lets it. The application notes the end of its lifespan.
+# A run takes SECONDS once the test releases it. The application records the end of its lifespan.
 APPLICATION = """
 import asyncio, os, time, peerage
 SECONDS = float(os.environ["SECONDS"])
@@ -122,7 +122,7 @@ def test_a_run_that_outlasts_the_graceful_timeout_is_logged(running):
 
 def test_the_next_run_logs_that_the_last_one_was_killed(running):
     server, pid, notes = running(GUNICORN + HOOKS + "jobs:wsgi", SECONDS="600", AGAIN="1")
-    time.sleep(0.5)  # for the arbiter to hear that it runs
+    time.sleep(0.5)  # lets the arbiter learn that the job runs
     os.kill(pid, signal.SIGKILL)
     until(notes, 60)
     assert server.log.read_text().count("job() was cut") == 1

@@ -1,4 +1,7 @@
-"""A private name that a server lacks is a failed patch. These tests rename such names in copies of real servers."""
+"""If a server lacks a private name that peerage uses, the patch fails.
+
+These tests rename such names in copies of real servers.
+"""
 
 import importlib.util
 import re
@@ -37,9 +40,9 @@ COMMANDS = {
     "gunicorn": KINDS["gunicorn -k uvicorn"].command,
     "granian": "{python} -m granian --port {port} --interface asgi {site}:asgi",
 }
-# Each has the server, the package that is changed, and a pattern for the name.
+# Each entry has the server, the package that is changed, and a pattern for the name.
 RENAMES = [
-    ("granian", "granian", "wrapped"),  # the function that shows a worker
+    ("granian", "granian", "wrapped"),  # the function that identifies a worker
     ("granian", "granian", r"_spawn_asgi\w*_lifespan_worker"),  # a function whose name depends on the version
     ("granian", "granian", "workers[-_]kill[-_]timeout"),  # an option
     ("granian", "granian", "_internal"),  # a module

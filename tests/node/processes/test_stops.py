@@ -1,7 +1,7 @@
-"""Crosses each server with its stop signals, their targets, and what its workers are doing. No session may be lost.
+"""Tests each combination of server, stop signal, signal target and worker activity. No session may be lost.
 
-The journal is off, as with several hosts. The servers' timeouts are a third of their defaults. A cell starts its server
-only once: this process saves the sessions before, and reads the state directory afterwards.
+The journal is off, as with several hosts. The servers' timeouts are a third of their defaults. Each combination (a
+cell) starts its server only once: this process saves the sessions before, and reads the state directory afterwards.
 """
 
 import contextlib
@@ -27,14 +27,14 @@ from rig.processes import DEADLINE_S, ROOT
 import peerage
 
 SESSIONS = {f"user-{number}": number for number in range(200)}
-KILL_S = 30  # the manual asks a service manager for this time
+KILL_S = 30  # the manual asks a service manager to wait this long before it kills
 
 
 class Row(NamedTuple):
     command: str
     workers: int = 2
     boot: str | None = "import"  # where a booting worker reads the cache; None if it is a guest until it serves
-    codes: tuple[int, int] = 0, 0  # how an idle server exits at SIGTERM and at SIGINT
+    codes: tuple[int, int] = 0, 0  # an idle server's exit codes at SIGTERM and at SIGINT
 
 
 GUNICORN = "{python} -m gunicorn -b 127.0.0.1:{port} -w 2 -t 10 --graceful-timeout 10"
@@ -80,7 +80,7 @@ HANGING = "celery-SIGTERM-group-idle", "granian_wsgi-SIGINT-group-idle"
 
 
 def cells():
-    """Yield the names of the cells. A server of one process has no group to signal."""
+    """Yield the names of the cells. A single-process server has no process group to signal."""
     for server, row in ROWS.items():
         targets = ["master", "group"] if row.workers > 1 else ["master"]
         states = ["booting", "idle", "busy"] if row.boot else ["idle", "busy"]
@@ -89,7 +89,7 @@ def cells():
 
 
 class Site:
-    """Runs a server whose workers have taken the sessions out of the state directory."""
+    """Runs a server whose workers have moved the sessions from the state directory into memory."""
 
     def __init__(self, spawn, env, port, folder, stack):
         self._spawn = spawn
@@ -127,7 +127,7 @@ class Site:
         return any(self._folder.glob("state/*.snapshot"))
 
     def assert_sessions_outlive_a_kill(self):
-        """Kill all processes once there is a snapshot. Each of two workers has all sessions, so one suffices."""
+        """Kill all processes once there is a snapshot. Both workers have all sessions, so one snapshot suffices."""
         until(lambda: self.has_snapshot() or self.server.poll() is not None, KILL_S, self.server.log.read_text)
         self.server.close()
         until(lambda: not runs_in_group(self.server.pid))

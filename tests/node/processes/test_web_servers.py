@@ -1,4 +1,4 @@
-"""Real servers without any hook. scripts/restarts.py does more of this, under load."""
+"""Tests real servers without any hook in their configuration. scripts/restarts.py does more of this, under load."""
 
 import signal
 
@@ -10,7 +10,7 @@ import peerage
 
 KEYS = 200
 SETTINGS = {"PEER_TIMEOUT": str(PATIENT_S), "PEER_ARBITER": "host"}
-# Its thread always wants the GIL, so that every unguarded fork would hang.
+# This code starts a thread that always wants the GIL, so that every unguarded fork would hang.
 BUSY_IMPORT = """
 import threading
 CACHES[0].set("2", 2)
@@ -151,7 +151,7 @@ def stop_master():
         time.sleep(5)
     return []
 """
-# The master passes SIGHUP on to its workers. At its brutal reload, it sends them SIGTERM.
+# The master passes SIGHUP on to its workers. At a brutal reload, it sends them SIGTERM.
 RELOADS = {"graceful": signal.SIGHUP, "brutal": signal.SIGUSR2}
 
 

@@ -1,4 +1,4 @@
-"""All that the judges let pass. Each exemption quotes the manual, and a test checks that the manual still says so."""
+"""Lists all that the judges tolerate. Each exemption quotes the manual, and a test checks each quote."""
 
 import dataclasses
 from collections.abc import Callable
@@ -10,10 +10,10 @@ LAG_S = 5  # what the manual's "briefly" may mean on a busy machine
 
 QUOTES: list[tuple[list[Callable], str, str]] = []
 # The kinds of exemptions. Each is a list of functions whose first argument is the fleet.
-AVOIDED: list[Callable] = []  # returns the request to send in place of a drawn one
-MAY_MISS: list[Callable] = []  # returns whether a reader may miss a write that it would see without a cache
-UNJUDGED: list[Callable] = []  # returns whether an outcome may be wrong in any way
-MAY_COST_MORE: list[Callable] = []  # returns whether a request may cost more than on the last release
+AVOIDED: list[Callable] = []  # each returns the request to send in place of a random one
+MAY_MISS: list[Callable] = []  # each returns whether a reader may miss a write that it would see without a cache
+UNJUDGED: list[Callable] = []  # each returns whether an outcome may be wrong in any way
+MAY_COST_MORE: list[Callable] = []  # each returns whether a request may cost more than on the last release
 
 
 def exemption(kind: list[Callable], page: str, quote: str) -> Callable:

@@ -12,8 +12,9 @@ from crossing.scenes import Scene
 # What a call may cost, as a multiple of its cost on the last release. A caller that is not the owner keeps a copy,
 # which doubles the bytes, and the size of a pickle varies a little.
 LIMITS = {"runs": 1, "statements": 2, "stored bytes": 2.3}
-# These kinds of processes hear of another's invalidation at no fixed time, so one process gets all requests. No write
-# waits for a guest, and a process without peers fetches invalidations from Redis after a miss, at most once a second.
+# These kinds of processes learn of another process's invalidation at no fixed time, so one process gets all requests.
+# No write waits for a guest (client-only member), and a process without peers fetches invalidations from Redis after a
+# miss, at most once a second.
 HEARING_LATE = ("guest", "redis_alone")
 
 

@@ -1,4 +1,4 @@
-"""All hosts crash, each with a state directory. native/sim/host_crashes.c draws many more cases."""
+"""All hosts crash, and each has a state directory. native/sim/host_crashes.c tries many more random cases."""
 
 import contextlib
 import json
@@ -63,7 +63,7 @@ def site(peer_env, tmp_path, launch):
 
 
 def safe(workers):
-    """Wait until the workers say that a crash of all would lose nothing."""
+    """Wait until the workers report that nothing would be lost if they all crashed."""
     settled(workers)
     until(lambda: {worker("stats")["journal_state"] for worker in workers} == {1})
     return workers

@@ -1,4 +1,7 @@
-"""Workers of one host write keys without copies under latches. native/tests/cache/test_latches.c has the rules."""
+"""Workers of one host write keys without copies under latches (locks in shared memory).
+
+native/tests/cache/test_latches.c tests the rules.
+"""
 
 import sys
 
@@ -13,7 +16,7 @@ KEYS = [f"key{number}" for number in range(600)]
 
 @pytest.fixture
 def workers(worker, tmp_path):
-    """workers(count, **changes) -> a settled fleet of window_worker.py with a whole journal."""
+    """workers(count, **changes) -> a settled fleet of window_worker.py whose journal is complete."""
 
     def start(count, **changes):
         state = str(tmp_path / "state")
@@ -41,7 +44,7 @@ def test_a_write_needs_no_request_and_each_worker_sees_it(workers):
             latched.add(verb)
         return result, {one("call", "sessions", "get", key) for one in reversed(fleet)}
 
-    def has_latched_each_verb():  # on a busy machine, a write may find a replica in doubt
+    def has_latched_each_verb():  # on a busy machine, a write may find a replica with a stale view
         assert write("add", "first") == (True, {"first"})
         (acknowledged, unreached, _), values = write("set", "second")
         assert (set(acknowledged), unreached, values) == ({owner.address, backup.address}, [], {"second"})

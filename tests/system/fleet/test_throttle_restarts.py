@@ -1,4 +1,4 @@
-"""Whole hosts stop and start in any order. None forgets a quota's use, a pause or a resume that it has known of."""
+"""Whole hosts stop and start in any order. No host forgets a quota's use, a pause or a resume that it has known of."""
 
 import contextlib
 import random
@@ -33,7 +33,7 @@ peer_worker.main({{"eval": lambda code: eval(code)}})
 
 @pytest.fixture
 def start(peer_env, tmp_path, launch):
-    """start(host, count) -> so many new workers on that host."""
+    """start(host, count) -> `count` new workers on that host."""
 
     def start(host, count=1, release=PRESENT):
         env = peer_env(PEERS=hosts.peers, PEER_STATE_DIR=tmp_path / f"state{host}")
@@ -56,7 +56,7 @@ class Story:
         self.start, self.rng = start, rng
         self.running = {}
         self.heard = {host: set() for host in range(hosts)}
-        self.costs = {}  # by the number of the event
+        self.costs = {}  # keyed by the number of the event
 
     @property
     def workers(self):
@@ -85,7 +85,10 @@ class Story:
             settled(self.workers)
 
     def act(self, number):
-        """Spend less than the tenth of which all members hear at once, pause a throttle, and perhaps resume one."""
+        """Spend a little of the quota, pause a throttle, and perhaps resume one.
+
+        The cost stays below a tenth of the quota, because all members would hear of that much at once.
+        """
         self.costs[number] = self.rng.randint(1, 5)
         assert self.ask(f"enters('paid', {self.costs[number]})")
         self.ask(f"peers.throttle('route {number}').pause('1h') and None")

@@ -1,4 +1,4 @@
-"""An exception that a signal handler raises inside peerage reaches the application, and leaves the cache right."""
+"""An exception that a signal handler raises inside peerage reaches the application, and leaves the cache consistent."""
 
 import functools
 import signal
@@ -11,7 +11,7 @@ import pytest
 from rig import output_of, until
 from rig.seeds import seeds
 
-import peerage._databases  # it adds its libraries to those that a hook calls
+import peerage._databases  # this import adds its libraries to those that a hook calls
 from peerage._base.interruptions import expected, ignoring
 
 

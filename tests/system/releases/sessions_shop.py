@@ -74,7 +74,7 @@ def log_out(key):
 
 
 def visit(key):
-    """Return the prices in a session, and save it again. Django takes a session that it can't read for an empty one."""
+    """Return the prices in a session, and save the session again. Django treats an unreadable session as empty."""
     session = SessionStore(key)
     found = [row.price for row in session.values()]
     if found:

@@ -1,4 +1,4 @@
-"""The formats that 0.7.0 added: dependent results, the names of tables, and the ledger."""
+"""Tests the formats that 0.7.0 added: dependent results, the names of tables, and the invalidation log."""
 
 import sqlite3
 
@@ -9,7 +9,7 @@ from rig.releases import LAST, PRESENT, ROOT, V0_7, python, since
 pytestmark = pytest.mark.timeout(600)  # the first run builds the release
 
 BOTH_WAYS = [*((release, PRESENT) for release in since(V0_7)), (PRESENT, LAST)]
-COUNT = 12  # so many keys have owners of both releases
+COUNT = 12  # enough keys that workers of both releases own some
 SHOP = f"""
 import os, sqlalchemy as sa
 from peer_worker import peers
@@ -63,7 +63,7 @@ def shop(tmp_path):
 def test_stored_data_with_dependent_results_opens(
     writer, reader, place, shop, recorded, run, peer_env, tmp_path, request
 ):
-    """The ledger ends with its fleet. So dependent results run again, and the results that they use are hits."""
+    """The invalidation log dies with its fleet. So dependent results run again, and the results they use are hits."""
     where = {"PEER_STATE_DIR": tmp_path / "state", "PEER_JOURNAL": place == "journal"}
     if place == "redis":
         where = {"ENABLE_PEERS": "false", "REDIS_URL": request.getfixturevalue("redis").url, "PEER_TIMEOUT": 5}
@@ -81,7 +81,7 @@ def test_two_releases_share_dependent_results_and_the_ledger(first, second, shop
 
     leaving = start(first)
     leaving("ask", "first", "offer"), leaving("ask", "first", "stock")
-    leaving("invalidate")  # the next worker learns of this only from the ledger
+    leaving("invalidate")  # the next worker learns of this only from the invalidation log
     _, joining = settled([leaving, start(second)])
     offers = [["second"] * 2] * 2 + [["first"] * 2] * (COUNT - 2)
     assert joining("ask", "second", "offer") == leaving("ask", "again", "offer") == offers

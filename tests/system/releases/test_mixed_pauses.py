@@ -1,4 +1,4 @@
-"""During a rolling upgrade, the pause that an upstream asks of either release reaches the other."""
+"""During a rolling upgrade, a pause that an upstream requests from either release also applies to the other."""
 
 import subprocess
 

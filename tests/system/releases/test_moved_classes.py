@@ -1,4 +1,4 @@
-"""Stored values, kept exceptions and keys that name one of our classes, whose modules have moved after 0.12.0."""
+"""Tests stored values, cached exceptions and keys that name one of our classes whose module has moved after 0.12.0."""
 
 import copy
 import importlib
@@ -57,7 +57,7 @@ assert cache.get("large") == [bytes(LARGE), values["report"]]
 
 @pytest.mark.parametrize(("writer", "reader"), [*((release, PRESENT) for release in since(V0_2)), (PRESENT, LAST)])
 def test_set_values_with_our_records_open(writer, reader, recorded, run, env):
-    records = f"LARGE = {2 << 20 if recorded.is_live else 20}{RECORDS}"  # sealed files can't be compressed
+    records = f"LARGE = {2 << 20 if recorded.is_live else 20}{RECORDS}"  # encrypted files can't be compressed
     written = recorded(lambda: run(writer, records + WRITES_RECORDS + SHOWS_RECORDS, env))
     read = run(reader, records + READS_RECORDS + SHOWS_RECORDS, env)
     assert "taken Taken Taken(True, total=3)" in read

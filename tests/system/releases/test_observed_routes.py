@@ -1,4 +1,4 @@
-"""The table of observed routes opens as each release since 0.14.0 has stored it, and goes on counting."""
+"""The table of observed routes loads as each release since 0.14.0 has stored it, and its counts continue."""
 
 import json
 

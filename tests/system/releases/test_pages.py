@@ -1,4 +1,4 @@
-"""Pages of `cache_page` pass between releases, on a site with Django's usual middleware."""
+"""Releases can read each other's pages of `cache_page`, on a site with Django's usual middleware."""
 
 import ast
 import subprocess
@@ -9,7 +9,7 @@ from rig.releases import LAST, PRESENT, PROTOCOL_1, V0_5, V0_14, python, since
 
 pytestmark = pytest.mark.timeout(600)
 
-# It gets the entry that another release has stored, and prints its own.
+# This program gets the entry that another release has stored, and prints its own entry.
 SITE = """
 import django, django.conf
 django.conf.settings.configure(
@@ -47,7 +47,8 @@ def test_a_public_page_of_an_earlier_release_is_served(writer, recorded):
     assert ast.literal_eval(ask(PRESENT, env, stored))[0] == writer
 
 
-# Members get a private page, and come first. So the page of guests lies behind a signpost.
+# Members get a private page, and visit first. So the guests' page lies behind a signpost, an entry that only lists what
+# the pages of a URL vary on.
 SIGNPOSTS = """
 import asyncio, django, django.conf, peerage
 django.conf.settings.configure(ALLOWED_HOSTS=["*"])
@@ -92,7 +93,7 @@ for cache in results(), peerage.cache("responses"):
 @pytest.mark.parametrize(("writer", "reader"), [*((release, PRESENT) for release in since(V0_5)), (PRESENT, LAST)])
 def test_signposts_lead_to_the_pages_of_the_other_release(writer, reader, recorded, run, peer_env, tmp_path):
     env = peer_env(PEER_STATE_DIR=tmp_path / "state")
-    knows_headers = writer in (*since(V0_14), PRESENT)  # until then, ResponseCache has also stored personal pages
+    knows_headers = writer in (*since(V0_14), PRESENT)  # before 0.14.0, ResponseCache also stored personal pages
     writes = "writer", ["member", "guest", "guest"], knows_headers
     reads = "reader", ["guest", "member", "guest"], True
     recorded(lambda: run(writer, f"WHO, KINDS, ACKNOWLEDGES = {writes}{SIGNPOSTS}{HAS_SIGNPOSTS}", env))

@@ -28,7 +28,7 @@ for line in LINES:
 
 
 def lost(kind, holds):
-    """Return the texts of a kind for which a predicate is false."""
+    """Return the texts of this kind for which `holds` is false."""
     return [text for text in TEXTS[kind] if not holds(text)]
 
 
@@ -59,7 +59,7 @@ def find(peers):
 
 
 def misfits(documented, thing, *, is_method):
-    """Yield what keeps a call that follows a documented list of parameters from meaning the same."""
+    """Yield each reason why a call that follows the documented parameters would fail or change its meaning."""
     old = ast.parse(f"def call({documented}): ...").body[0].args
     signature = inspect.signature(thing)
     signature = signature.replace(parameters=list(signature.parameters.values())[is_method:])
@@ -122,7 +122,7 @@ def test_the_check_finds_a_changed_parameter(changed):
 
 def test_names_resolve(find):
     for path in TEXTS["name"]:
-        find(path)  # it raises if the name is gone
+        find(path)  # this raises if the name is gone
     assert lost("star", lambda name: name in peerage.__all__) == []
     assert output_of("-c", f"import peerage; {', '.join(TEXTS['lazy'])}; print('found')") == "found\n"
 
@@ -145,7 +145,7 @@ def test_classes_keep_their_bases_fields_and_attributes(find):
 def test_options_and_settings_are_still_read():
     assert lost("option", lambda name: name in peerage.Options.__annotations__) == []
     for variable, keyword in map(str.split, TEXTS["setting"]):
-        # A setting that is read refuses a value of the wrong type.
+        # If peerage still reads a setting, it refuses a value of the wrong type.
         with pytest.raises(peerage.SettingError):
             peerage.Peers(**{keyword: object()})
         with pytest.raises(peerage.SettingError):
@@ -155,7 +155,8 @@ def test_options_and_settings_are_still_read():
 
 
 def test_acknowledge_takes_its_inputs(peers):
-    peers.cache("names", ttl=60, tables=True, acknowledge=TEXTS["acknowledgement"])  # it raises for an unknown one
+    # This raises for an unknown acknowledgement.
+    peers.cache("names", ttl=60, tables=True, acknowledge=TEXTS["acknowledgement"])
 
 
 def test_the_file_of_upstreams_keeps_its_variable_and_its_switch():

@@ -40,7 +40,7 @@ def install(release, folder):
 
 
 def install_next(folder):
-    """A second build, which differs in each module, also the extension."""
+    """Install a second build, which differs in each module and in the extension."""
     package = install(PRESENT, folder)
     for path in package.rglob("*.py"):
         path.write_text(path.read_text() + "\nIS_NEXT = True\n")
@@ -147,7 +147,7 @@ def test_that_check_knows_the_present_release():
 
 
 def test_under_gunicorn_any_module_may_come_first():
-    """There the package imports nothing in advance, which would hide a cycle."""
+    """Under gunicorn, the package imports nothing in advance. Such imports would hide an import cycle."""
     program = f"""
 import asyncio, importlib, os, gunicorn, django.http, fastapi, flask, peerage
 for name in [*{PUBLIC}, *{{"peerage." + home for home in peerage._HOMES.values()}}]:

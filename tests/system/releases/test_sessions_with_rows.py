@@ -1,4 +1,4 @@
-"""A fleet rolls from the last release and back while its sessions hold cached rows."""
+"""A fleet has a rolling upgrade from the last release, and a rollback, while its sessions hold cached rows."""
 
 import contextlib
 import sqlite3
@@ -24,7 +24,7 @@ def test_a_roll_forth_and_back_loses_no_session_and_serves_no_outdated_row(worke
         return started([worker(python(release, program), DATABASE=tmp_path / "db") for release in releases])
 
     def check(fleet):
-        """Each worker starts a session, and its neighbour writes the rows in it. Then all visit all sessions."""
+        """Each worker starts a session, and its neighbour writes the session's rows. Then all visit all sessions."""
         nonlocal price
         for first, second in fleet, fleet[::-1]:
             assert [one("prices") for one in fleet] == [[price] * 3] * 2

@@ -1,4 +1,4 @@
-"""Workers of this release and the last have other formats in shared memory, so they tell each other by messages."""
+"""This release and the last have different formats in shared memory, so their workers communicate by messages."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""A row that an earlier release has stored is written by the present rules, and a rollback loses none of its checks."""
+"""Writes of a row stored by an earlier release obey the current rules, and a rollback loses none of the checks."""
 
 import pytest
 from rig.releases import LAST, PRESENT, V0_13, since
