@@ -1,5 +1,5 @@
-/* Makes the answer that a hook turns into its library's response, with its `Age` and its `Cache-Status`, and says how the
- * monitors count it. The functions that make an answer take its `Cache-Status` from the exchange's `status`. */
+/* Builds the answer with its `Age` and `Cache-Status`, which a hook turns into its library's response. It also says how
+ * the monitors count the request. Callers set the exchange's `status` first, since `Cache-Status` comes from it. */
 #include "core/http/exchange_state.h"
 
 #define PACKED_BYTES_MIN 2048u  /* a smaller body inflates in a few microseconds */
@@ -14,7 +14,7 @@ static struct http_headers copy_headers(struct http_headers given, size_t more, 
     return copy;
 }
 
-/* Complete the reply in `answer`. Only a stored response has a lifetime. */
+/* Add `Age` and `Cache-Status` to `answer`, and mark it final. `lifetime` is NULL unless the response was stored. */
 static void complete(struct http_exchange *x, enum http_source source, const struct http_lifetime *lifetime)
 {
     struct http_headers headers = copy_headers(x->answer.response.head.headers, 2, x->arena);
@@ -55,14 +55,14 @@ void answers_not_cached(struct http_exchange *x)
     answers_empty(x, 504);
 }
 
-/* Inflating is most of the time of such a hit, so the caller may remember the result. */
+/* Return whether to decompress a hit once and keep the result. Decompressing takes most of a gzipped hit's time. */
 static bool is_worth_inflating(const struct http_reply *reply)
 {
     return reply->body.bytes >= PACKED_BYTES_MIN && reply->response.status != 206 && text_starts(reply->body, TEXT("\x1f\x8b")) &&
            span_equal(reply->response.head.value[HTTP_CONTENT_ENCODING], TEXT("gzip"));
 }
 
-/* Give the caller who has revalidated the cookies of its 304, which the entry lacks. */
+/* Add the cookies of a 304 to the answer of the caller who revalidated. The stored entry has no cookies. */
 static void add_cookies(struct http_exchange *x)
 {
     struct http_headers given = x->fetch.confirmed.response.head.headers;
@@ -79,7 +79,7 @@ bool answers_stored(struct http_exchange *x, const struct http_entry *entry, boo
 {
     BEGIN(IN_ANSWER_STORED);
     x->answer = entry->reply;
-    if (x->status.is_confirmed && !http_entry_has_reply(entry)) {       /* the 304 has ended its caching */
+    if (x->status.is_confirmed && !http_entry_has_reply(entry)) {       /* the 304 has made it uncacheable */
         x->answer = x->fetch.confirmed;
         x->answer.response.head.headers = http_for_others(&x->answer.response.head, x->arena);
     }
@@ -111,7 +111,7 @@ bool answers_fetched(struct http_exchange *x)
     END;
 }
 
-/* Answer with the stored response if it may hide a failure. It is looked up again, since a write may have come. */
+/* Serve the stale response after a failure, if allowed. Look it up again, because a write may have invalidated it. */
 bool answers_stale(struct http_exchange *x)
 {
     BEGIN(IN_ANSWER_STALE);

@@ -1,7 +1,7 @@
 /* The memory of one request, which is freed all at once. A zeroed arena is empty.
  *
- * When memory runs out, a function that takes an arena goes on as if its input were shorter. So its caller must check
- * `failed` before it acts on the result.
+ * When memory runs out, a function that takes an arena sets `failed` and returns an incomplete result. So its caller
+ * must check `failed` before it acts on the result.
  */
 #ifndef PEERAGE_HTTP_ARENA_H
 #define PEERAGE_HTTP_ARENA_H

@@ -71,7 +71,7 @@ struct http_cache_status {
 const char *http_detail_name(enum http_detail);
 const char *http_forward_name(enum http_forward);
 
-/* Return our member of the header. */
+/* Return peerage's member of the `Cache-Status` list. */
 struct span http_cache_status_text(const struct http_cache_status *, struct arena *);
 
 /* Return a time in whole seconds, rounded down, as a header has it. */

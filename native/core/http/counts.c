@@ -5,7 +5,7 @@
 
 #include "core/base/memory.h"
 
-#define IDLE_S 300.0            /* a kind that has had good responses keeps its place for so long */
+#define IDLE_S 300.0            /* a kind with good responses may be replaced after this idle time */
 #define LEFT_WAITING_S 1.0      /* a caller who closes a stream after such a wait has given up on it */
 #define CACHE_CONTROL TEXT("cache-control")
 #define UPLOAD TEXT("upload")
@@ -64,7 +64,7 @@ static struct span reason_of(const struct http_ending *ending)
     return ending->forward == HTTP_FORWARD_URI_MISS || ending->outcome == HTTP_OUTCOME_CANCELLED ? TEXT("miss") : TEXT("failure");
 }
 
-/* The exchange has fewer pairs of an outcome and a reason than there are tallies. Further ones would share the last. */
+/* Find or add a tally. There are enough for all pairs of outcome and reason. Any more would share the last tally. */
 static struct http_tally *tally_for(struct http_totals *totals, enum http_outcome outcome, struct span reason)
 {
     for (size_t i = 0; i < totals->tally_count; i++) {
@@ -102,7 +102,7 @@ const struct http_tally *http_counts_add_request(struct http_counts *counts, con
 
 /* Kinds. */
 
-/* Return the memory for a further kind, or NULL. A kind is never freed, since a fetch that has ended still points to it. */
+/* Allocate or reuse a kind, or return NULL. No kind is freed, since a finished fetch may still point to it. */
 static struct http_kind *find_room(struct http_counts *counts, double now_s)
 {
     struct http_kind *oldest = NULL;
@@ -169,7 +169,7 @@ void http_counted_read(struct http_counted *fetch, bool is_reading, double now_s
     http_open_wait(&fetch->open, is_reading, now_s);
 }
 
-/* Most URLs miss only once, and need no comparison of their headers. */
+/* Record a URL's miss, and return whether it has missed lately. Most miss once, and need no comparison of headers. */
 static bool has_missed_before(struct http_totals *totals, struct span url)
 {
     uint64_t hash = UINT64_C(0xcbf29ce484222325);       /* FNV-1a */
@@ -238,7 +238,7 @@ bool http_counts_end(struct http_counts *counts, struct http_counted *fetch, con
 void http_counts_follow(struct http_counts *counts, struct http_counted *fetch, double now_s)
 {
     struct http_kind *kind = fetch->open.kind;
-    uint8_t name[HTTP_KIND_NAME_BYTES], *at = name;     /* the stream's kind may take the place of this one */
+    uint8_t name[HTTP_KIND_NAME_BYTES], *at = name;     /* a copy, since the stream's kind may replace this kind */
 
     if (fetch->is_stream && list_empty(&fetch->open.link))
         http_open_begin(&fetch->open, kind_named(counts, span_copy(http_kind_name(kind), &at), kind->is_model, true, now_s), now_s);

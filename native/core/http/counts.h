@@ -1,11 +1,11 @@
 /* Counts the requests of one process to one origin, for the monitors. One thread at a time may use the counts.
  *
- * A *request* is what a caller makes, and has one outcome. Unless it is a hit, it also has one reason: the `detail` of its
- * `Cache-Status`, or one of those in _monitoring/diagnosis/origins.py. A *fetch* is what goes to the upstream, and counts as
- * a function's run does. One that a throttle has refused is no run. Each fetch belongs to a kind (kinds.h).
+ * A *request* is what a caller makes, and has one outcome. Unless it is a hit, it also has one reason: the `detail` of
+ * its `Cache-Status`, or a reason in _monitoring/diagnosis/origins.py. A *fetch* goes to the upstream. It counts as a
+ * *run*, like a cached function's call, unless a throttle refuses it. Each fetch belongs to a kind (kinds.h).
  *
- * Visitors may choose the names of models, so the kinds are bounded. A new one takes the place of one that has never had a
- * good response, or has been idle for long. If there is none, it shares the kind without a name.
+ * Visitors may choose the names of models, so the number of kinds is bounded. A new kind replaces one that never had a
+ * good response, or has long been idle. If no kind can be replaced, the fetch counts under the nameless kind.
  */
 #ifndef PEERAGE_HTTP_COUNTS_H
 #define PEERAGE_HTTP_COUNTS_H
@@ -32,7 +32,7 @@ struct http_totals {
     uint64_t hits, waited;
     uint64_t returned, raised;  /* the other requests */
     uint64_t runs, failed, failed_in_a_row;
-    uint64_t broken;            /* streams that have broken off. They are among `failed`, after a good run */
+    uint64_t broken;            /* streams that broke off after a good run. `failed` includes them */
     double seconds, longest_s;
     bool has_succeeded, has_stored;
     double succeeded_s;
@@ -45,25 +45,25 @@ struct http_totals {
     size_t tally_count;
     struct http_tally tallies[HTTP_TALLIES_MAX];
     size_t missed_count;
-    uint64_t missed_urls[HTTP_MISSED_URLS];     /* the hashes of the latest, as a ring */
+    uint64_t missed_urls[HTTP_MISSED_URLS];     /* a ring buffer of the hashes of the latest missed URLs */
 };
 
 struct http_counts {
     struct http_totals totals;
     size_t kind_count;
-    struct http_kind *kinds[HTTP_KINDS_MAX + 2];        /* the first two have no name, and are `nameless` */
-    struct http_kind nameless[2];                       /* by `is_stream` */
+    struct http_kind *kinds[HTTP_KINDS_MAX + 2];        /* the first two point to `nameless` */
+    struct http_kind nameless[2];                       /* indexed by `is_stream` */
 };
 
 /* The counts must not move, and must outlast their fetches. */
 void http_counts_init(struct http_counts *);
 void http_counts_deinit(struct http_counts *);
-/* Forget all that has ended. */
+/* Reset all counts, but keep the open fetches. */
 void http_counts_reset(struct http_counts *);
-/* Forget the open fetches too, because those of a parent's threads never end in its child. */
+/* Reset the counts after a fork, and drop the open fetches too: the parent's threads never end them in the child. */
 void http_counts_reset_in_child(struct http_counts *);
 
-/* Count a request. Returns its tally if the log should now say that callers keep their reads from the cache, or NULL. */
+/* Count a request. Returns its tally if it is time to log that callers make their reads bypass the cache, or NULL. */
 const struct http_tally *http_counts_add_request(struct http_counts *, const struct http_ending *, double now_s);
 
 struct http_counted {
@@ -85,16 +85,16 @@ void http_counted_send(struct http_counted *, double now_s);
 void http_counted_take_head(struct http_counted *, int status, bool is_stream, double now_s);
 /* Note that the caller begins a read of the body, or that the read is over. */
 void http_counted_read(struct http_counted *, bool is_reading, double now_s);
-/* Count a fetch. Returns whether it may be worth a line in the log, on why the origin gets no hits. */
+/* Count a fetch. Returns whether it may be time to log why the origin gets no hits. */
 bool http_counts_end(struct http_counts *, struct http_counted *, const struct http_counted_end *, double now_s);
 
-/* Return whether the monitors need to see the flowing body of a good fetch: it is a stream, or is followed anyway. */
+/* Return whether to track the unfinished body of a good fetch: it is a stream, or is tracked anyway. */
 static inline bool http_counted_needs_following(const struct http_counted *fetch, bool is_flowing, bool is_followed)
 {
     return fetch->is_sent && is_flowing && (is_followed || (fetch->is_stream && fetch->status == 200));
 }
 
-/* Open a fetch again whose caller gets a flowing body. Only a stream is listed then. */
+/* Reopen a fetch whose body is still arriving when its caller gets it. Only a stream is listed as open again. */
 void http_counts_follow(struct http_counts *, struct http_counted *, double now_s);
 /* Count the end of that body. `failure` is empty unless the upstream has broken it off. */
 void http_counts_end_body(struct http_counts *, struct http_counted *, bool is_whole, struct span failure, double now_s);

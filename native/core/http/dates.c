@@ -5,7 +5,7 @@
 
 #define DIGITS_MAX 9u
 #define YEAR_MAX 9999
-#define WEEKDAY_BYTES_MIN 6u    /* of a whole name, as RFC 850 has it */
+#define WEEKDAY_BYTES_MIN 6u    /* of an unabbreviated weekday, as in RFC 850 */
 
 static const char *const months[] = {"january", "february", "march",     "april",   "may",      "june",
                                      "july",    "august",   "september", "october", "november", "december"};
@@ -16,7 +16,7 @@ static const struct {
 } zones[] = {{"ast", -4}, {"adt", -3}, {"est", -5}, {"edt", -4}, {"cst", -6},
              {"cdt", -5}, {"mst", -7}, {"mdt", -6}, {"pst", -8}, {"pdt", -7}};
 
-/* These return -1 for a text that is not what they read. */
+/* The next four functions return -1 if they can't parse the text. */
 
 static int64_t read_digits(struct span text)
 {
@@ -81,7 +81,7 @@ static int64_t days_until(int64_t year, int64_t month)
     return years * 365 + years / 4 - years / 100 + years / 400 + (153 * since_march + 2) / 5 - 719468;
 }
 
-/* Take the next word. A hyphen separates the parts of a day, as in 06-Nov-94, but it is the sign of a zone. */
+/* Take the next word. A hyphen separates the parts of a date, as in 06-Nov-94, but is a sign in a time zone. */
 static struct span take_word(struct span *rest, bool is_of_day)
 {
     size_t end = 0;

@@ -9,7 +9,7 @@
 /* Accept only the three forms of RFC 9110, 5.6.7. Any other `Expires` is in the past (RFC 9111, 5.3). */
 int64_t http_strict_date(struct span);
 
-/* Also accept the forms of mail (RFC 5322), in which applications write their own conditions and validators. */
+/* Also accept email dates (RFC 5322), which applications use in their own conditions and validators. */
 int64_t http_date(struct span);
 
 #endif

@@ -1,7 +1,7 @@
 /* Parses the `Cache-Control` of a request or a response (RFC 9111, 5.2, and RFC 5861).
  *
- * Of a repeated directive, the first counts. Some servers separate directives with semicolons, and their `private` must
- * count as their `max-age` does. So a semicolon is a separator too.
+ * If a directive is repeated, the first occurrence counts. A semicolon is a separator too: some servers separate
+ * directives with it, and their `private` must not be missed while their `max-age` counts.
  */
 #ifndef PEERAGE_HTTP_DIRECTIVES_H
 #define PEERAGE_HTTP_DIRECTIVES_H

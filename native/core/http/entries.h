@@ -8,24 +8,24 @@
 
 #include "core/http/rules.h"
 
-#define HTTP_KEPT_S 3600.0      /* how long an expired response is kept for its validator, and so is an entry without one */
+#define HTTP_KEPT_S 3600.0      /* lifetime of an entry kept only for its validator, or without a response */
 #define HTTP_STORED_S_MAX (30 * 86400.0)
 
-/* A whole response. Its body is still compressed. The pointers are the caller's own objects, and NULL stands for
- * `http_made_reason`, for HTTP/1.1, and for an empty body. */
+/* A whole response. Its body is still compressed. The pointers refer to the caller's own objects. If they are NULL, the
+ * reason is `http_made_reason`, the version is HTTP/1.1, and the body is empty. */
 struct http_reply {
     struct http_response response;
     struct span body;
     void *reason_source, *version_source, *body_source;
 };
 
-/* Return the reason of a response that peerage makes itself. */
+/* Return the reason phrase of a response that peerage generates itself. */
 static inline const char *http_made_reason(int status)
 {
     return status == 304 ? "Not Modified" : status == 412 ? "Precondition Failed" : status == 504 ? "Gateway Timeout" : "";
 }
 
-/* What a lifetime depends on besides the options and the stored headers, so that other options can judge it. */
+/* The inputs of a lifetime besides options and stored headers. A client with other options recomputes it from them. */
 struct http_arrival {
     struct http_trip trip;
     struct span stated_age;     /* the header `Age` */
@@ -36,30 +36,30 @@ struct http_entry {
     struct http_reply reply;
     struct http_lifetime lifetime;
     struct span token;          /* random; it tells this entry from its successors (core/cache/conditional.h) */
-    bool needs_token;           /* the exchange has just made it, and has no random numbers */
+    bool needs_token;           /* the entry is new, and the exchange can't draw a random token itself */
 
-    /* The *basis* of the lifetime. Only an entry with a response has one. */
+    /* The *basis*: the inputs from which the lifetime was computed. Only an entry with a response has a basis. */
     struct http_terms terms;
     struct http_arrival arrival;
     double first_age_s;
 
-    /* What follows from clients with other options. None of it is stored. */
-    bool goes_early;            /* the store would drop it while it is still of use under our terms */
-    double kept_s;              /* the least time from its arrival for which it is stored, since others may need it */
-    bool has_other_terms;       /* only those under which it was stored let it hide a failure */
+    /* These fields let clients with different options share an entry. They are not stored. */
+    bool goes_early;            /* the store would drop the entry while our terms can still use it */
+    double kept_s;              /* its minimum time in the store since its arrival, for other clients' sake */
+    bool has_other_terms;       /* only the terms under which it was stored allow serving it after a failure */
     struct http_terms other_terms;
 
     void *source;               /* the caller's object from which it was read */
 };
 
-/* What the store says about a value. */
+/* The store's metadata about the value that holds an entry. */
 struct http_residence {
     double stored_s;            /* for how long it was stored */
     double counted_s, left_s;   /* its age and its remaining lifetime there */
     bool has_terms;             /* the entry's `terms` are known */
 };
 
-/* Make the entry of a response that may be stored. If that has expired already, the entry keeps what is still of use. */
+/* Make the entry of a storable response. If the response has expired, the entry keeps only what is still useful. */
 void http_entry_make(struct http_entry *, const struct http_reply *, const struct http_terms *, const struct http_arrival *,
                      struct arena *);
 
@@ -69,15 +69,15 @@ void http_entry_update(struct http_entry *, const struct http_residence *, const
 /* Return for how many seconds the store keeps an entry. */
 double http_entry_stored_s(const struct http_entry *);
 
-/* Return whether storing an entry would change anything. Two without a lifetime are often equal. `earlier` may be NULL. */
+/* Return whether storing an entry changes anything. Entries with no lifetime often match. `earlier` may be NULL. */
 bool http_entry_replaces(const struct http_entry *, const struct http_entry *earlier);
 
 static inline bool http_entry_has_reply(const struct http_entry *e) { return e->reply.response.status != 0; }
 static inline bool http_entry_is_fresh(const struct http_entry *e) { return e->lifetime.age_s < e->lifetime.fresh_s; }
-/* It is fresh, or may be served while somebody revalidates it. */
+/* Return whether the entry is fresh, or may be served stale while somebody revalidates it. */
 static inline bool http_entry_is_servable(const struct http_entry *e) { return e->lifetime.age_s < e->lifetime.loading_s; }
 static inline bool http_entry_hides_failure(const struct http_entry *e) { return e->lifetime.age_s < e->lifetime.failing_s; }
-/* It was servable when it arrived, so its successor is worth waiting for. */
+/* Return whether the entry was servable when it arrived. If so, its successor is worth waiting for. */
 static inline bool http_entry_is_shareable(const struct http_entry *e) { return e->lifetime.loading_s > 0; }
 
 #endif

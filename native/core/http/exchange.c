@@ -1,7 +1,7 @@
 /* Sorts requests into reads, writes and those that bypass the cache (see exchange.h). */
 #include "core/http/exchange_state.h"
 
-/* Send a request that the cache does not answer. A write invalidates before its caller hears of the outcome. */
+/* Send a request that the cache does not answer. A write invalidates before its caller learns the outcome. */
 bool exchange_pass(struct http_exchange *x, enum http_forward forward, enum http_detail detail)
 {
     struct fetch *f = &x->fetch;
@@ -130,7 +130,7 @@ struct http_exchange *http_exchange_new(const struct http_request *request, stru
 const struct http_step *http_exchange_next(struct http_exchange *x, const struct http_result *result)
 {
     x->result = result;
-    if (result->trouble)        /* a cleanup that fails must not turn an error into something that we go on from */
+    if (result->trouble)        /* a cache failure during cleanup must not make an earlier error recoverable */
         x->trouble = result->trouble == HTTP_TROUBLE_OF_CACHE && x->trouble > HTTP_TROUBLE_OF_CACHE ? HTTP_TROUBLE_ERROR : result->trouble;
     if (x->has_ended || decide(x)) {
         x->has_ended = true;

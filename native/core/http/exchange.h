@@ -1,7 +1,8 @@
 /* The exchange: a state machine that decides one HTTP request, for every library and for `shield`.
  *
- * It has no I/O and no clock. It names a step, its caller carries that out and brings the result, and so on until
- * HTTP_STEP_END. The state is the step that it waits for. These are the main ways:
+ * It has no I/O and no clock. It returns a step, and its caller carries the step out and passes the result back, until
+ * HTTP_STEP_END. The exchange's state is the step whose result it waits for. A *load* is the right to fetch for all
+ * callers of a key (request coalescing). The main paths are:
  *
  *   a read --> LOOK --> fresh -----------------------------------------------------------------------> END   a hit
  *               |
@@ -19,8 +20,8 @@
  *       a write:   INVALIDATE --> COUNT_FETCH <------------------------------------+
  *                                      \---------------------------------------------------------------> END   passed on
  *
- * Any step may end in *trouble*, which is an exception of the caller. No trouble of the cache fails a request: the
- * exchange goes on without the cache. After any other, it only cleans up, and then ends without a reply. Whatever happens:
+ * Any step may end in *trouble*: an exception in the caller. Trouble of the cache fails no request, since the exchange
+ * goes on without the cache. After other trouble, it only cleans up, and ends without a reply. These invariants hold:
  *
  *   1. Each SEND is followed by a LEAVE or a FOLLOW, and by one COUNT_FETCH, before the next SEND and before the END.
  *   2. Each load that is ours ends with FINISH, FAIL or RELEASE.
@@ -38,7 +39,7 @@
 
 enum http_role {
     HTTP_ROLE_UNCACHED,         /* its client has no cache */
-    HTTP_ROLE_OTHER,            /* it is no read */
+    HTTP_ROLE_OTHER,            /* the request is not a read, so the cache can't answer it */
     HTTP_ROLE_READ,
     HTTP_ROLE_UNSEEN,           /* it revalidates in the background, and nobody gets its response */
 };
@@ -48,7 +49,7 @@ enum http_method { HTTP_GET, HTTP_HEAD, HTTP_POST, HTTP_OTHER_METHOD };
 struct http_options {
     struct http_ignored ignored;
     int64_t max_body;
-    bool obeys_callers;         /* the directives of a request count */
+    bool obeys_callers;         /* the cache obeys a request's own `Cache-Control` */
     bool background;
     bool has_failed_function;
 };
@@ -65,50 +66,50 @@ struct http_request {
     bool is_bypassing;          /* it is sent inside `peerage.bypass()` */
     bool is_streamed;           /* its body is a stream */
     bool is_hidden;             /* foreign code sends it, and may add credentials */
-    enum http_detail unshared;  /* why its origin shares nothing */
+    enum http_detail unshared;  /* why no response from its origin is shared, if none is */
     struct http_address address;
-    struct http_served_heads *served_heads;     /* those of the process */
+    struct http_served_heads *served_heads;     /* the HEADs that this process has served from the cache */
 };
 
-/* The steps. Each names the fields of `struct http_step` that it has, and behind an arrow those of its result. */
+/* The steps. Each comment lists the step's fields in `struct http_step`, and after an arrow those of its result. */
 
 enum http_step_kind {
     /* The store. */
     HTTP_STEP_LOOK,             /* look in this process, without waiting -> found, yes: it knows the key, has_authorization */
-    HTTP_STEP_NAME,             /* get the generations that the key lacks */
-    HTTP_STEP_FIND,             /* token: find any worker's entry but that one, and wait for no fetch -> found */
-    HTTP_STEP_FIND_ANEW,        /* the same in the present generations -> found */
+    HTTP_STEP_NAME,             /* complete the key with the generations of its paths (paths.h) */
+    HTTP_STEP_FIND,             /* token: find any worker's entry with another token; await no fetch -> found */
+    HTTP_STEP_FIND_ANEW,        /* like FIND, but with the current generations in the key -> found */
     HTTP_STEP_ASK,              /* plan, token, purpose: wait for an entry -> found, yes: the load is ours, is_repeat, may_adopt */
     HTTP_STEP_ADOPT,            /* find the entry of an earlier format -> found */
     HTTP_STEP_AWAIT_LATE,       /* token: wait while a late fetch receives bytes -> found */
     HTTP_STEP_FINISH,           /* entry, seconds, etag to note: end the innermost load */
-    HTTP_STEP_FAIL,             /* reply, is_shareable: end it with the fetch's failure */
-    HTTP_STEP_RELEASE,          /* pass all open loads on */
+    HTTP_STEP_FAIL,             /* reply, is_shareable: end the innermost load with the fetch's failure */
+    HTTP_STEP_RELEASE,          /* release all open loads, so that other callers can take them */
     HTTP_STEP_DROP_COPIES,      /* drop the other workers' copies of the entry */
     HTTP_STEP_PREFER_REDIS,     /* drop this process's copies, if others write to Redis */
-    HTTP_STEP_DETACH,           /* entry: have it revalidated in the background -> yes: this caller need not */
+    HTTP_STEP_DETACH,           /* entry: revalidate it in the background -> yes: this caller need not wait */
     HTTP_STEP_JUDGE_FAILURE,    /* -> yes: another caller's failure would be ours too, may_repeat, reply, refusal */
     HTTP_STEP_GIVE_WAY,         /* let the waiters with more time left ask first */
 
     /* The upstream. */
     HTTP_STEP_SEND,             /* conditions, cause, is_for_cache, is_awaited: enter the throttles, and send
                                    -> reply, trip, sending; or error; or refusal and reply */
-    HTTP_STEP_HEED_HEAD,        /* begin a pause that the headers ask for -> yes: it is a limit, may_state_limit */
+    HTTP_STEP_HEED_HEAD,        /* start any pause that the headers demand -> yes: a rate limit, may_state_limit */
     HTTP_STEP_READ,             /* reading -> yes: the body has ended, reply with the content, bytes_ahead, error */
-    HTTP_STEP_HEED_BODY,        /* may_be_declared: begin a pause that the body asks for -> yes: it is a limit */
-    HTTP_STEP_LEAVE,            /* leaving: give the slots back */
-    HTTP_STEP_FOLLOW,           /* leave that to the end of the flowing body */
+    HTTP_STEP_HEED_BODY,        /* may_be_declared: start any pause that the body demands -> yes: a rate limit */
+    HTTP_STEP_LEAVE,            /* leaving: release the throttles' slots */
+    HTTP_STEP_FOLLOW,           /* release the slots only when the body, which is still arriving, has ended */
     HTTP_STEP_HANG_UP,          /* release the connection of a 304 */
     HTTP_STEP_CLOSE,            /* drop the upstream's response */
     HTTP_STEP_ASK_FAILED,       /* ask the option `failed` -> yes, has_raised */
     HTTP_STEP_CHECK,            /* reply, if it may have signing keys -> yes: it was sent as keyed, has_signing_keys, trip */
-    HTTP_STEP_INVALIDATE,       /* has_succeeded, is_flowing: do it again at the body's end */
-    HTTP_STEP_CONTRADICT,       /* etag: invalidate the path if another one is stored; without one, in any case */
+    HTTP_STEP_INVALIDATE,       /* has_succeeded, is_flowing: invalidate the path, again at a flowing body's end */
+    HTTP_STEP_CONTRADICT,       /* etag: invalidate the path if another ETag is stored, or if `etag` is empty */
 
     /* The caller and the monitors. */
     HTTP_STEP_COUNT_FETCH,      /* fetched */
     HTTP_STEP_NOTE_HIDDEN,      /* log that the request's route is hidden */
-    HTTP_STEP_NOTE_STALE,       /* seconds, is_shared: note that a response of this age hides a failure */
+    HTTP_STEP_NOTE_STALE,       /* seconds, is_shared: note that a response of this age is served after a failure */
     HTTP_STEP_KEEP_COOKIES,     /* give the client the cookies of a response that it does not get */
     HTTP_STEP_INFLATE,          /* reply -> reply, perhaps without its gzip */
     HTTP_STEP_RAISE,            /* is_shared: raise the library's error, which is this step's trouble */
@@ -116,21 +117,21 @@ enum http_step_kind {
     HTTP_STEP_COUNT
 };
 
-/* Whose load a caller asks for. */
+/* Which key's load a caller asks for, and why. */
 enum http_purpose {
-    HTTP_FOR_FETCH,             /* the entry's, to fetch it */
-    HTTP_FOR_KEEPING,           /* the entry's, to store it for longer */
-    HTTP_FOR_SUCCESSOR,         /* that of its successor's key */
+    HTTP_FOR_FETCH,             /* the entry's key, to fetch the response */
+    HTTP_FOR_KEEPING,           /* the entry's key, to store the entry for longer */
+    HTTP_FOR_SUCCESSOR,         /* a separate key for the entry's successor (see load_successor in loads.c) */
 };
 
-/* The cause of a fetch that no key's owner has counted. */
+/* Why a fetch is made, in the cases that the key's owner does not count. */
 enum http_cause { HTTP_CAUSE_NONE, HTTP_CAUSE_EXPIRED, HTTP_CAUSE_NOT_SHARED };
 
 struct http_reading {
     int64_t length;             /* or HTTP_NO_NUMBER */
-    int64_t bytes_max;          /* for a caller who may be streaming. HTTP_NO_NUMBER: its body is left alone */
+    int64_t bytes_max;          /* the read-ahead limit if the caller may be streaming. HTTP_NO_NUMBER: read nothing */
     bool needs_content;         /* otherwise only the end matters */
-    bool is_short;              /* it may end soon, and within one read */
+    bool is_short;              /* the body may end soon, and fit into one read */
 };
 
 enum http_verdict { HTTP_NEITHER, HTTP_SUCCEEDED, HTTP_FAILED };        /* for the circuit breaker */
@@ -138,13 +139,13 @@ enum http_verdict { HTTP_NEITHER, HTTP_SUCCEEDED, HTTP_FAILED };        /* for t
 struct http_leaving {
     enum http_verdict verdict;
     bool is_aborted;            /* the socket must close before the slots are free */
-    bool refunds, settles;      /* the request has cost nothing; or what the option `used` says */
+    bool refunds, settles;      /* refund the request's cost; settle it at what the option `used` returns */
 };
 
 struct http_fetched {
     bool is_abandoned, has_failed;
-    bool is_stored, is_new;     /* the latter: its key had no entry */
-    enum http_detail unstored;  /* only if the log should explain it */
+    bool is_stored, is_new;     /* `is_new`: the key had no entry before */
+    enum http_detail unstored;  /* why the response was not stored; set only if the log should explain that */
 };
 
 /* How the monitors count a request. */
@@ -161,15 +162,15 @@ enum http_outcome {
 
 enum http_source {
     HTTP_FROM_CACHE,            /* peerage has made the reply */
-    HTTP_FROM_UPSTREAM,         /* it is the caller's own, and its last header is all that we add */
-    HTTP_FROM_FAILURE,          /* it is another caller's failure */
-    HTTP_FROM_TROUBLE,          /* there is none, and the caller raises its last exception */
+    HTTP_FROM_UPSTREAM,         /* the reply is the caller's own response, and we add only its last header */
+    HTTP_FROM_FAILURE,          /* the reply is another caller's failed response */
+    HTTP_FROM_TROUBLE,          /* there is no reply, and the caller raises its last exception */
 };
 
 struct http_ending {
     enum http_source source;
     enum http_outcome outcome;
-    /* The reason to count. A failure of a read that has not bypassed the cache has none. */
+    /* The reason under which the request is counted. A failed read has none, unless it bypassed the cache. */
     enum http_forward forward;
     enum http_detail detail;
     struct span refusal;
@@ -203,7 +204,7 @@ enum http_trouble {
     HTTP_TROUBLE_CANCELLED,     /* also an interruption */
 };
 
-enum http_tier { HTTP_TIER_OTHER, HTTP_TIER_LOCAL, HTTP_TIER_LOAD };    /* the last: it was fetched just now */
+enum http_tier { HTTP_TIER_OTHER, HTTP_TIER_LOCAL, HTTP_TIER_LOAD };    /* LOAD: the entry was just fetched */
 
 struct http_found {
     const struct http_entry *entry;     /* or NULL. It must last as long as the exchange */
@@ -215,7 +216,7 @@ enum http_fault {
     HTTP_NO_FAULT,
     HTTP_FAULT_UPSTREAM,        /* a transport error, which the circuit breaker counts */
     HTTP_FAULT_LOCAL,           /* a transport error of this process, such as a full pool */
-    HTTP_FAULT_OTHER,           /* no transport error, so no stale response hides it */
+    HTTP_FAULT_OTHER,           /* not a transport error, so no stale response is served in its place */
 };
 
 struct http_error {

@@ -1,7 +1,7 @@
 /* What the files of the exchange share.
  *
- * They are written as routines (routines.h), which wait for steps. Trouble unwinds like an exception: STEP and CALL end
- * their routine if there is any. TRY_STEP and TRY go on.
+ * The files are written as routines (routines.h), which wait for steps. Trouble unwinds like an exception: STEP and
+ * CALL end their routine if there is trouble. TRY_STEP and TRY continue in spite of it.
  */
 #ifndef PEERAGE_HTTP_EXCHANGE_STATE_H
 #define PEERAGE_HTTP_EXCHANGE_STATE_H
@@ -44,20 +44,20 @@ struct fetch {
     struct http_headers conditions;
 
     bool was_sent, has_reply;
-    struct span refusal;        /* its reason. `reply` then has the response that peerage has made */
+    struct span refusal;        /* why a throttle refused it. `reply` then has a response that peerage has made */
     struct http_reply reply;
     struct http_error error;
     struct http_trip trip;
     struct http_sending sending;
-    bool has_failed;            /* until a reply has come that is no failure */
+    bool has_failed;            /* true until a reply arrives that is not a failure */
     bool is_limited;            /* the reply is a rate limit, whichever status carries it */
     bool may_state_limit;       /* its body may decide on a pause */
 
-    int64_t length;             /* what the headers state, if anybody needs the body */
+    int64_t length;             /* the stated Content-Length; set only if anybody needs the body */
     int64_t bytes_ahead;
     bool needs_content;
     bool has_ended;             /* the upstream has sent all of the body */
-    bool is_whole;              /* the reply has all of it. Otherwise it has none of it */
+    bool is_whole;              /* `reply` has the whole body. Otherwise it has none of the body */
 
     /* Only a fetch for the cache has these. */
     struct http_terms terms;
@@ -67,14 +67,14 @@ struct fetch {
     bool is_unconfirmed;        /* a 304 with other validators has come, which answers no caller */
     bool is_confirmed;          /* a 304 has confirmed the old response, which is in `confirmed` */
     struct http_reply confirmed;
-    bool has_entry;             /* otherwise the old one stays */
+    bool has_entry;             /* if false, the old entry stays in the store */
     struct http_entry entry;
 };
 
 struct http_exchange {
     const struct http_request *request;
     struct arena *arena;
-    uint8_t places[ROUTINE_COUNT];      /* where each routine goes on */
+    uint8_t places[ROUTINE_COUNT];      /* where each routine resumes */
     struct http_step step;
     const struct http_result *result;
     enum http_trouble trouble;
@@ -84,7 +84,7 @@ struct http_exchange {
     struct http_directives asked;
     enum http_detail passed;            /* why it bypasses the cache */
     bool is_counted, has_authorization, has_only_redis;
-    bool prefers_upstream;              /* it is a HEAD whose stored response only hides failures (served_heads.h) */
+    bool prefers_upstream;  /* it is a HEAD that gets a stored response only after a failure (served_heads.h) */
     struct http_found first, found;     /* the entry with which it has begun, and the best one so far */
     const struct http_entry *old;       /* the stored entry that has expired or was refused, or NULL */
     bool has_outlasted_failure;
@@ -93,7 +93,7 @@ struct http_exchange {
     enum http_plan plan;
 
     /* Its load. */
-    struct http_found later;            /* the entry other than the old one that the load has led to */
+    struct http_found later;            /* the newer entry that the load has produced, if any */
     bool is_ours, is_repeat, is_news;
     enum http_cause cause;
 
@@ -105,7 +105,7 @@ struct http_exchange {
     struct http_reply answer;
     struct http_cache_status status;
     enum http_source source;
-    bool is_failure;                    /* it is a failure of the upstream, which no stale response hides */
+    bool is_failure;                    /* the answer is an upstream failure, with no stale response to serve */
 };
 
 static inline bool exchange_asks_range(const struct http_request *r) { return r->method == HTTP_GET && http_has(&r->head, HTTP_RANGE); }
@@ -115,7 +115,7 @@ static inline bool exchange_has_conditions(const struct http_exchange *x)
     return http_has(&x->request->head, HTTP_IF_NONE_MATCH) || http_has(&x->request->head, HTTP_IF_MODIFIED_SINCE);
 }
 
-/* Return whether the request's directives rule a stored response out. It may be NULL. */
+/* Return whether the request's directives rule a stored response out. The entry may be NULL. */
 static inline bool exchange_refuses(const struct http_exchange *x, const struct http_entry *entry)
 {
     return http_says(&x->asked, HTTP_NO_CACHE) || (entry && !http_accepts(&x->asked, &entry->lifetime));

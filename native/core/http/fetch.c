@@ -17,7 +17,7 @@ bool fetch_may_have_written(const struct fetch *f)
     return f->error.fault ? !f->error.is_unsent : f->was_sent;
 }
 
-/* These stay unread, because their caller may need the socket: for another protocol, or for its authentication. */
+/* Return whether the body stays unread because the caller may need the socket, for an upgrade or authentication. */
 static bool stays_unread(int status) { return status == 101 || status == 401 || status == 407; }
 
 /* Return whether the body may end soon and within this size, so that it is worth reading ahead. */
@@ -94,7 +94,7 @@ static void note_sending(struct fetch *f, const struct http_result *result)
         f->has_failed = http_is_failure(f->reply.response.status);
 }
 
-/* Send the request, take its response, and begin a pause that this asks for. */
+/* Send the request, receive its response, and start any pause that the response asks for. */
 static bool receive(struct http_exchange *x)
 {
     struct fetch *f = &x->fetch;
@@ -124,7 +124,7 @@ static bool receive(struct http_exchange *x)
     END;
 }
 
-/* Return whether the body takes the request's slots over. */
+/* Return whether the request keeps its throttle slots until the body has ended. */
 static bool holds_slots(const struct fetch *f)
 {
     int status = f->reply.response.status;

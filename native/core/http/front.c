@@ -96,7 +96,7 @@ bool http_write_may_reach_further(struct span url, const struct http_head *reque
            has_header(response, TEXT("content-location"));
 }
 
-/* A library makes these from parts of the request that are in the key. */
+/* Return whether a library generates this header from parts of the request that are in the key already. */
 static bool is_automatic(struct span name)
 {
     return text_is(name, TEXT("host")) || text_is(name, TEXT("accept-encoding")) || text_is(name, TEXT("user-agent")) ||

@@ -1,13 +1,13 @@
 /* Decides what a request is before its exchange begins: which pattern of `ttl` fits it, and which rare rule may apply.
  *
- * A *trigger* is a cheap test for a rule that python/peerage/http has. It may be true in vain, but never false in vain.
+ * A *trigger* is a cheap pre-check for a rule in python/peerage/http. It has false positives, but no false negatives.
  */
 #ifndef PEERAGE_HTTP_FRONT_H
 #define PEERAGE_HTTP_FRONT_H
 
 #include "core/http/rules.h"
 
-/* One entry of `ttl`. One for GETs also fits HEADs. Without a lifetime, the headers decide. */
+/* One entry of the option `ttl`. A GET pattern also matches HEADs. Without `has_ttl`, the response's headers decide. */
 struct http_pattern {
     struct span path;
     bool is_for_posts, has_ttl;
@@ -25,7 +25,7 @@ struct http_lifetimes {
 /* Return the first pattern that fits a request, or NULL. */
 const struct http_pattern *http_first_fitting(const struct http_lifetimes *, bool is_post, struct span path);
 
-/* The pattern may be NULL. */
+/* Return the terms that a pattern gives a path. The pattern may be NULL. */
 struct http_terms http_terms_of(const struct http_lifetimes *, const struct http_pattern *);
 
 static inline bool http_forbids_caching(const struct http_terms *terms) { return terms->has_ttl && terms->ttl_s == 0; }
@@ -42,8 +42,8 @@ bool http_url_may_write(struct span url);
 /* The trigger for a write that changes other paths than its own and those above it: a location, or an object in S3. */
 bool http_write_may_reach_further(struct span url, const struct http_head *request, const struct http_head *response);
 
-/* The trigger for headers that were added below a hook. Return those of the header lines on the wire that don't repeat
- * the given headers in their order, apart from those that a library makes by itself. Their names may have any case. */
+/* The trigger for headers that were added below a hook. Return the header lines on the wire that don't match the given
+ * headers in order, except those that a library adds by itself. Their names may have any case. */
 struct http_headers http_unmatched_lines(struct http_headers given, const struct span *lines, size_t count, struct arena *);
 
 #endif

@@ -76,11 +76,11 @@ struct http_names {
     size_t count;
 };
 
-struct http_names http_names_in(struct span list, struct arena *);      /* those in a value such as that of `Vary` */
+struct http_names http_names_in(struct span list, struct arena *);      /* the names in a list such as `Vary` */
 struct http_names http_names_of(struct http_headers, struct arena *);
 bool http_names_have(struct http_names, struct span name);
 
-/* Return the headers without those that concern one connection or proxy (3.1). */
+/* Return the headers without the hop-by-hop and proxy headers (3.1). */
 struct http_headers http_end_to_end(const struct http_head *, struct arena *);
 
 /* Return a list without the headers of these names. */

@@ -10,10 +10,10 @@
 #define SHARE_MAX 0.1
 #define MOMENT_S 3.0
 #define PRESENT_S 6.0           /* what has not run for longer may have recovered */
-#define QUIET_S 4.0             /* without an accepted request */
+#define QUIET_S 4.0             /* rejections and refusals count after this long without an accepted request */
 #define PAUSE_S 1.0             /* the shortest pause that a rate limit begins */
 #define CHANCE_MAX 1e-5
-#define USUAL_FETCHES 9u        /* the usual wait is the median of so few that it soon forgets an outage */
+#define USUAL_FETCHES 9u        /* the usual wait is the median of this many fetches, few enough to forget an outage */
 #define SLOW_TIMES 3            /* a slow kind hangs only after this many times its usual wait */
 #define FAR_TIMES 10
 #define LONG_S 10.0             /* the limit if few requests wait, and the upstream answers others */
@@ -77,7 +77,7 @@ static void sort(struct health_sample *samples, size_t count, int (*compare)(con
         qsort(samples, count, sizeof *samples, compare);
 }
 
-/* Return how many odd requests in a row are too many for chance. One is odd if it has this fate, and has waited so long. */
+/* Return how many outliers in a row are too many for chance. An outlier has this fate, and waited at least `wait_s`. */
 static double needed_in_a_row(const struct health_sample *samples, size_t count, enum http_fate fate, double wait_s)
 {
     size_t odd = 0, run = 0;
@@ -109,7 +109,7 @@ static void judge_rejections(const struct health_facts *f, struct health_verdict
     }
 }
 
-/* A refusal counts last, because it would hide the failure that has blocked its throttle. */
+/* Refusals are judged last, because they would hide the failure that has blocked their throttle. */
 static void judge_refusals(const struct health_facts *f, double succeeded_ago_s, struct health_verdict *v)
 {
     double count = 0;
@@ -165,7 +165,7 @@ static struct health_view add_views(const struct health_facts *f)
     return all;
 }
 
-/* Where requests are rare, the third would come too late. So two suffice if they wait far longer than usual. */
+/* Return whether two requests wait far longer than usual. Where requests are rare, a third would come too late. */
 static bool are_two_far_beyond(const struct health_facts *f, double usual_s)
 {
     double waiting = 0;
@@ -175,7 +175,7 @@ static bool are_two_far_beyond(const struct health_facts *f, double usual_s)
     return waiting >= 2;
 }
 
-/* `good` has the good samples, the one that has ended last first. */
+/* Judge whether the kind hangs. `good` has the good samples, with the most recently ended one first. */
 static struct health_hang judge_hang(const struct health_facts *f, struct health_view all, struct health_sample *good, size_t count)
 {
     size_t latest = min_size(count, USUAL_FETCHES);

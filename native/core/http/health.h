@@ -8,8 +8,8 @@
  *
  *   It *hangs* if several requests wait far longer than usual, and no worker has got a response meanwhile.
  *
- * Healthy traffic has some slow answers and some 401s too. So where the latest fetches have such strays, more must come in
- * a row than chance explains. Runs of three or more among them were outages, and are no strays.
+ * Healthy traffic has some slow answers and some 401s too. If the latest fetches include such outliers, more must come
+ * in a row than chance explains. Three or more in a row among those fetches were an outage, and are not outliers.
  *
  * All times are ages in seconds, so no worker's clock matters. INFINITY stands for never.
  */
@@ -26,8 +26,8 @@ struct health_runs {
 };
 
 struct health_failing {
-    double share;               /* of the latest runs that have failed. 0: it does not fail */
-    double ago_s;               /* of the last failure */
+    double share;               /* the failed share of the latest runs, or 0 if they don't count as failing */
+    double ago_s;               /* the time since the last failure */
 };
 
 struct health_failing health_judge_runs(const struct health_runs *, size_t workers);
@@ -69,11 +69,11 @@ struct health_verdict {
     struct health_failing failing;
     enum health_cause cause;
     size_t witness;             /* the worker that has seen the cause last */
-    bool is_lasting;            /* its failures go on, and are more than those of requests that were under way together */
+    bool is_lasting;            /* the failures continue, and are not just one burst of concurrent requests */
     double waiting, silent_s, refused_ago_s;
 };
 
-/* The verdict is void if the arena has failed. */
+/* Judge one kind of request. The verdict is invalid if the arena has failed. */
 struct health_verdict health_judge_kind(const struct health_facts *, struct arena *);
 
 #endif

@@ -22,7 +22,7 @@ static struct span take_last(struct span *path)
     return segment;
 }
 
-/* Remove the first of these ends that a path has. They have spaces between them. */
+/* Remove the first of these suffixes that the path has. `ends` lists them, separated by spaces. */
 static bool cut_any(struct span *path, struct span ends)
 {
     while (ends.bytes) {
@@ -91,7 +91,7 @@ static bool is_verb_of_bedrock(struct span verb)
     return true;
 }
 
-/* Its name may be an ARN, which has slashes. */
+/* Return the model in a Bedrock path. Its name may be an ARN, which has slashes. */
 static struct span model_of_bedrock(struct span path)
 {
     struct span start = TEXT("/model/");
@@ -165,7 +165,7 @@ static bool take_line(struct span *rest, size_t bytes_max, struct span *line)
     return text_cut_start(rest, TEXT("\r\n"));
 }
 
-/* Return the value of a part, which `rest` has behind its further headers. */
+/* Return the value of a form's part. `rest` starts with the part's remaining headers. */
 static struct span value_of_part(struct span rest)
 {
     struct span line;
@@ -198,7 +198,7 @@ static bool take_token(struct span *rest, struct span token)
     return text_cut_start(rest, token);
 }
 
-/* Take a string whose opening quote is gone, and return its content. One that never ends leaves nothing. */
+/* Take a string after its opening quote, and return its content. An unterminated string uses up `rest`. */
 static struct span take_string(struct span *rest)
 {
     struct span whole = *rest;
@@ -214,7 +214,7 @@ static struct span take_string(struct span *rest)
     return SPAN_NONE;
 }
 
-/* SDKs put the field first or after the prompt. If it is first, the prompt is not read. */
+/* SDKs put the field "model" first, or after the prompt. If it is first, the prompt is not read. */
 struct span http_model_in_json(struct span body)
 {
     struct span name = SPAN_NONE;

@@ -1,7 +1,8 @@
-/* Says whether a POST goes to a machine-learning model, and to which, and which collection any other reading POST searches.
+/* Finds the machine-learning model that a POST goes to, if any, or the collection that another reading POST searches.
  *
- * Azure, Gemini and Bedrock name the model in the path. Other APIs name it in the body. That counts only on a path of
- * inference, because cars have a "model" too. A visitor may have chosen the name. All results are parts of the input.
+ * Azure, Gemini and Bedrock name the model in the path. Other APIs name it in the body. The body counts only on an
+ * inference endpoint, because cars have a "model" too. A visitor may have chosen the name. All results point into the
+ * input.
  */
 #ifndef PEERAGE_HTTP_INFERENCE_H
 #define PEERAGE_HTTP_INFERENCE_H

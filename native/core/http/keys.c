@@ -55,7 +55,7 @@ static const struct span ignored_headers[] = {
     TEXT_ITEM("x-stripe-client-user-agent"),
 };
 
-/* A header whose name has one of these words usually says who asks. Only its whole name can make it ignored. */
+/* A header with one of these words in its name usually identifies the user. No wildcard pattern can ignore it. */
 static const struct span credential_words[] = {
     TEXT_ITEM("auth"),   TEXT_ITEM("baggage"), TEXT_ITEM("cookie"), TEXT_ITEM("credential"), TEXT_ITEM("jwt"),
     TEXT_ITEM("key"),    TEXT_ITEM("passw"),   TEXT_ITEM("secret"), TEXT_ITEM("session"),    TEXT_ITEM("signature"),

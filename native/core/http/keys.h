@@ -1,7 +1,8 @@
 /* Decides who may get whose response: two requests share one only if their digests are equal.
  *
- * A digest is keyed, and covers all that the upstream can see of a request, except what the options ignore. So users
- * stay apart wherever their credentials stand, and nobody can test a guessed password against a key.
+ * A digest is keyed, and covers all that the upstream can see of a request, except what the options ignore. So
+ * different users get different keys, wherever the request has their credentials, and nobody can test a guessed
+ * password against a key.
  */
 #ifndef PEERAGE_HTTP_KEYS_H
 #define PEERAGE_HTTP_KEYS_H
@@ -17,7 +18,7 @@ struct http_ignored {
     struct span headers, cookies;
 };
 
-/* The name must be in lower case. */
+/* Return whether a header is left out of the key. The name must be in lower case. */
 bool http_is_unkeyed(const struct http_ignored *, struct span name);
 bool http_ignores_cookie(const struct http_ignored *, struct span name);
 

@@ -3,7 +3,7 @@
 
 #include <math.h>
 
-#define GIVEN_UP_S 0.5          /* a fetch that has ended sooner without a response has not waited in vain */
+#define GIVEN_UP_S 0.5          /* a fetch without a response counts as having given up after this wait */
 #define STREAM_GAP_S 1.0        /* a flowing stream nearly always waits, but for less than this */
 #define SERIES_GAP_S 6.0        /* a series of fetches that have given up ends after this long without one */
 #define SHARE_FETCHES 20u
@@ -67,7 +67,8 @@ void http_open_hear(struct http_open *open, double now_s)
     open->waiting_since_s = now_s;
 }
 
-/* A subscription may be silent for hours. So a stream is expected to flow only if it is a model's, or others have ended. */
+/* A subscription may be silent for hours. So a stream is expected to flow only if it comes from a model, or if other
+ * streams of its kind have ended well. */
 static bool may_be_silent(const struct http_kind *kind) { return kind->is_stream && !kind->is_model && !kind->totals[HTTP_FATE_GOOD]; }
 
 bool http_open_counts_as_waiting(const struct http_open *open, double now_s)
@@ -77,7 +78,7 @@ bool http_open_counts_as_waiting(const struct http_open *open, double now_s)
     return !open->kind->is_stream || http_open_unanswered_s(open, now_s) >= STREAM_GAP_S;
 }
 
-/* Their ends. */
+/* The end of a fetch. */
 
 enum http_fate http_fate_of(int status)
 {

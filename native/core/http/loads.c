@@ -1,6 +1,6 @@
 /* Coalesces the fetches of one response: each caller offers its request, and only one in the fleet is sent.
  *
- * `load` is the way of a miss and of a revalidation. The latter is a conditional load, which refuses the old entry's token. */
+ * `load` handles both a miss and a revalidation. A revalidation is a conditional load: it refuses the old token. */
 #include "core/http/exchange_state.h"
 
 #define ROUNDS_MAX 4u           /* a miss may find an expired entry, and a revalidation a later one that has expired too */
@@ -8,7 +8,7 @@
 
 static struct span old_token(const struct http_exchange *x) { return x->old ? x->old->token : SPAN_NONE; }
 
-/* Return what a lookup has found, if another caller has stored that since this one has looked. */
+/* Return what a lookup has found, unless that is the old entry which this caller has seen already. */
 static struct http_found successor_in(const struct http_exchange *x, struct http_found found)
 {
     return found.entry && x->old && span_equal(found.entry->token, x->old->token) ? NOTHING : found;
@@ -24,7 +24,8 @@ static struct span etag_to_note(const struct http_exchange *x, const struct http
 
 #define STORE(stored) STEP(HTTP_STEP_FINISH, .entry = (stored), .seconds = http_entry_stored_s(stored), .etag = etag_to_note(x, stored))
 
-/* Return whether the waiters of a failed fetch may get its outcome. A broken or unread body is its own caller's affair. */
+/* Return whether the waiters of a failed fetch may get its outcome. A broken or unread body concerns only the caller
+ * who has fetched. */
 static bool is_shareable_failure(const struct http_exchange *x)
 {
     const struct fetch *f = &x->fetch;
@@ -141,7 +142,7 @@ bool loads_take(struct http_exchange *x, enum http_plan plan)
     END;
 }
 
-/* Pass the open loads on if there is trouble, and go on if it is only that of the cache. */
+/* After trouble, release the open loads. Clear the trouble if only the cache has failed. */
 bool loads_recover(struct http_exchange *x)
 {
     BEGIN(IN_RECOVER);
@@ -165,7 +166,7 @@ static bool keep_longer(struct http_exchange *x)
     END;
 }
 
-/* Replace `found` by the entry that the caller's plans lead to, or by nothing. It may have fetched on the way. */
+/* Follow plans until they yield an entry or nothing, and put that in `found`. The caller may fetch on the way. */
 bool loads_follow_plans(struct http_exchange *x)
 {
     static const struct http_directives no_directives;
@@ -209,7 +210,7 @@ bool loads_follow_plans(struct http_exchange *x)
     END;
 }
 
-/* Fetch without waiting for anybody, and store the response if it is news and has not been overtaken. */
+/* Fetch without coalescing. Store the response if it changes the entry, and nobody has stored a newer one meanwhile. */
 bool loads_fetch_alone(struct http_exchange *x)
 {
     BEGIN(IN_FETCH_ALONE);

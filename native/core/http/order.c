@@ -4,7 +4,7 @@
 #include "core/http/text.h"
 
 #define FEW 24u
-#define DIGITS 257u             /* the first is for a name that has ended */
+#define DIGITS 257u             /* digit 0 stands for the end of a name */
 
 /* Names whose first `depth` bytes are equal. */
 struct bucket {

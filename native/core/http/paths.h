@@ -1,4 +1,5 @@
-/* The names by which the stored responses of a path are invalidated (python/peerage/http/_paths/generations.py). */
+/* The keys and tags that invalidate a path's responses (python/peerage/http/_paths/generations.py). A path's
+ * *generation* is a random version in the keys of its responses, so deleting it invalidates them all. */
 #ifndef PEERAGE_HTTP_PATHS_H
 #define PEERAGE_HTTP_PATHS_H
 
@@ -20,13 +21,13 @@ bool http_split_plain_url(struct span url, struct http_target *out);
  * reaches all workers during a rotation. */
 void http_target_digest(struct span spelled, uint8_t out[HTTP_DIGEST_BYTES]);
 
-/* List the paths that a write invalidates: its own and perhaps those above it, each with and without a final slash. Of a
- * very deep path, those above are the highest and the nearest. Returns how many there are. */
+/* List the paths that a write invalidates: its own and perhaps those above it, each with and without a final slash. For
+ * a very deep path, only the topmost ancestors and the parent are listed. Returns how many there are. */
 size_t http_spellings(struct span path, bool with_above, struct span out[HTTP_SPELLINGS_MAX], struct arena *);
 
-/* Return the tags of a path's generation, with commas between them: perhaps that of its origin, and then one for each of
- * its first folders, from the root down. A path counts as a folder itself. Folders share their tags by a hash, because
- * 65,536 invalidated tags cost other caches their values. */
+/* Return the tags of a path's generation, with commas between them: perhaps that of its origin, and then one for each
+ * of its first folders, from the root down. A path counts as a folder itself. Folders share their tags by a hash,
+ * because 65,536 invalidated tags would drop the tagged values of other caches. */
 struct span http_generation_tags(struct span of_origin, struct span path, bool with_origin, struct arena *);
 
 #endif

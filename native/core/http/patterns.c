@@ -40,7 +40,7 @@ static size_t match_item(struct span pattern, uint8_t c, bool is_of_shell)
     return pattern.at[0] == c || (is_of_shell && pattern.at[0] == '?');
 }
 
-/* Only the last `*` ever needs to take more, so the time is at most the product of the two lengths. */
+/* Match a glob. Only the last `*` ever backtracks, so the time is at most the product of the two lengths. */
 static bool match(struct span pattern, struct span text, bool is_of_shell)
 {
     size_t at = 0, after_star = TEXT_NOWHERE, star_end = 0;

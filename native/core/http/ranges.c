@@ -7,7 +7,7 @@
 
 static const struct http_range no_range = {HTTP_NO_NUMBER, HTTP_NO_NUMBER, HTTP_NO_NUMBER};
 
-/* Unlike `http_number`, this has room for any file. */
+/* Parse a size or an offset. Unlike `http_number`, this does not cap the result, so it fits any file. */
 static int64_t size_in(struct span text)
 {
     struct span digits = text_trim(text);

@@ -1,7 +1,7 @@
 /* Ranges (RFC 9110, 14), and the version of a file that a response shows.
  *
- * No cache can tell which requests belong to one reader. So a range could be a hit, and that reader's next one could come
- * from a later version at the upstream. A range is therefore cached only if its request has a *pin*: `If-Match` with one
+ * No cache can tell which requests belong to one reader. So one range could be a hit, and the next could come from a
+ * later version at the upstream. A range is therefore cached only if its request has a *pin*: `If-Match` with one
  * strong ETag. The pin is part of the key, so other workers, evictions and stale responses need no rule of their own.
  */
 #ifndef PEERAGE_HTTP_RANGES_H
@@ -19,7 +19,7 @@ struct http_range {
 struct http_range http_asked_range(const struct http_head *request);    /* several ranges give no numbers */
 struct http_range http_sent_range(const struct http_head *response);
 
-/* Return the pin of a request for a range without its quotes, or nothing. */
+/* Return the ETag that a range request has pinned, without its quotes, or nothing. */
 struct span http_pin_of(const struct http_head *request);
 
 /* Return whether the cache may answer a GET that has a `Range`. */
@@ -44,7 +44,7 @@ struct http_version {
 
 enum http_likeness { HTTP_INCOMPARABLE, HTTP_SAME_VERSION, HTTP_OTHER_VERSION };
 
-/* Only the statuses 200, 206 and 416 say anything. */
+/* Return the version of the file that a response shows. Only the statuses 200, 206 and 416 show one. */
 struct http_version http_version_of(const struct http_response *);
 enum http_likeness http_compare_versions(struct http_version, struct http_version);
 

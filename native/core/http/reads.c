@@ -62,7 +62,7 @@ static bool coalesce(struct http_exchange *x)
     END;
 }
 
-/* Return a fresh entry as a caller with conditions gets it, or NULL if it can't tell what those conditions mean. */
+/* Apply the request's conditions to a fresh entry. Returns the entry, a 304, or NULL if they can't be evaluated. */
 static const struct http_entry *as_conditions_ask(struct http_exchange *x, const struct http_entry *entry)
 {
     const struct http_response *stored = &entry->reply.response;
@@ -108,7 +108,7 @@ static bool answer_as_asked(struct http_exchange *x)
     END;
 }
 
-/* Ask the upstream however fresh the stored response is, and keep that for failures. */
+/* Ask the upstream even if the stored response is fresh. The stored response is served only after a failure. */
 static bool prefer_upstream(struct http_exchange *x)
 {
     BEGIN(IN_PREFER_UPSTREAM);

@@ -1,9 +1,9 @@
 /* *Routines* are stackless coroutines, also known as protothreads.
  *
- * A routine returns false when it waits, and its next call goes on from there. It returns true when it has ended. Its
- * parameter `x` has a byte for each routine in `places`. So:
+ * A routine returns false when it waits, and its next call resumes there. It returns true when it has ended. Each
+ * routine keeps its resume point in one byte of `x->places`. So:
  *
- *   - A local variable does not outlast a wait. Whatever must is a field of `x`.
+ *   - A local variable does not survive a wait. Keep such state in a field of `x`.
  *   - The arguments of a TRY are evaluated again each time, and must not change meanwhile.
  */
 #ifndef PEERAGE_HTTP_ROUTINES_H

@@ -20,7 +20,7 @@ static bool takes_ttl(int status)
     return can_be_validated(status) || status == 206 || status == 301 || status == 308 || status == 404 || status == 410;
 }
 
-/* For `must-understand` (5.2.2.3). */
+/* Return whether the cache understands a status, for `must-understand` (5.2.2.3). */
 static bool is_understood(int status)
 {
     return takes_ttl(status) || status == 300 || status == 302 || status == 303 || status == 307 || status == 400 || status == 405 ||
@@ -164,7 +164,7 @@ struct http_lifetime http_lifetime_of(const struct http_response *response, cons
         return fresh_s > 0 ? (struct http_lifetime){age_s, fresh_s, fresh_s, fresh_s} : none;
     if (fresh_s > 0)
         return with_windows(age_s, fresh_s, &said, terms);
-    /* It may be a new token, so only the upstream's own word lets it hide a failure. */
+    /* The response may be a newly issued token, so only the upstream's own `stale-if-error` lets us serve it stale. */
     int64_t failing_s = http_seconds(&said, HTTP_STALE_IF_ERROR);
     return failing_s > 0 ? (struct http_lifetime){.age_s = age_s, .failing_s = (double)failing_s} : none;
 }
@@ -213,7 +213,7 @@ struct http_conditions http_conditions_for(const struct http_response *stored)
         return conditions;
     conditions.etag = sendable(stored->head.value[HTTP_ETAG]);
     struct span modified = sendable(stored->head.value[HTTP_LAST_MODIFIED]);
-    if (!span_equal(modified, stored->head.value[HTTP_DATE]))   /* that second may have later changes */
+    if (!span_equal(modified, stored->head.value[HTTP_DATE]))   /* the resource may change again within that second */
         conditions.modified = modified;
     return conditions;
 }

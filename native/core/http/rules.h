@@ -21,9 +21,9 @@
 #include "core/http/directives.h"
 #include "core/http/keys.h"
 
-#define HTTP_MISSING_S_MAX 10.0 /* the most that `ttl` gives a 404, because what is missing now may be on its way */
+#define HTTP_MISSING_S_MAX 10.0 /* the longest lifetime that `ttl` gives a 404, because the resource may appear soon */
 
-/* What the options say about one path. */
+/* The *terms* of a path: the caching options that apply to it. */
 struct http_terms {
     double ttl_s, stale_s;
     bool has_ttl, force;
@@ -48,11 +48,11 @@ struct http_trip {
 
 /* The rules that `ResponseCache` shares. */
 
-/* Return whether a status is never stored, and may be hidden by a stale response. */
+/* Return whether a status is a failure: it is never stored, and a stale response may be served in its place. */
 static inline bool http_is_failure(int status) { return status >= 500 || status == 429; }
 
-/* Return whether a response with this status may be stored, if it has a lifetime (3). A *refusal* answers the request's
- * credentials or conditions. A foreign upstream can't be trusted to mean its lifetime there, but one's own application can. */
+/* Return whether a response with this status may be stored, if it has a lifetime (3). A *refusal*, such as 401 or 412,
+ * depends on the request's credentials or conditions. Only one's own application is trusted to give it a lifetime. */
 bool http_is_storable(int status, bool stores_refusals);
 
 /* Return for how long the directives let a shared cache call a response fresh (4.2.1), or HTTP_NO_NUMBER. */
@@ -92,7 +92,7 @@ struct http_headers http_for_others(const struct http_head *, struct arena *);
 
 /* Revalidation. */
 
-/* Without a validator, an upstream may take a condition for a filter. */
+/* Return whether a response has a validator. Without one, the upstream may treat a condition as a filter. */
 static inline bool http_has_validator(const struct http_head *h) { return http_has(h, HTTP_ETAG) || http_has(h, HTTP_LAST_MODIFIED); }
 
 /* The values of `If-None-Match` and `If-Modified-Since` that revalidate a stored response (4.3.1). Each may be empty. */

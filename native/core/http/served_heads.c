@@ -12,7 +12,7 @@ struct belief {
     unsigned readers;
 };
 
-/* The record of a URL or of an origin. Only its hash identifies it. That of an origin says all by being there. */
+/* The record of a URL or an origin, identified only by its hash. For an origin, only the record's existence matters. */
 struct served_head {
     struct map_link link;
     struct belief unchecked;    /* the upstream has neither confirmed nor contradicted it */
@@ -168,8 +168,8 @@ bool http_served_heads_note(struct http_served_heads *heads, struct http_address
 
 /* Ranges. */
 
-/* Return whether a range is that of a reader who believes in the outdated size. One who knows the new size may stop there
- * too, but only after a whole number of equal blocks. */
+/* Return whether a range comes from a reader who relies on the outdated size. A reader who knows the new size may stop
+ * there too, but only after a whole number of equal blocks. */
 static bool stops_at_outdated_size(const struct served_head *record, struct http_range asked, struct http_version present)
 {
     int64_t bytes = record->outdated.version.bytes;
@@ -185,7 +185,7 @@ static bool refuses(struct served_head *record, struct http_range asked, const s
     enum http_likeness likeness = compare(&record->unchecked, present);
     bool lacks_bytes = response->status == 416 && asked.first != HTTP_NO_NUMBER && asked.first < record->unchecked.version.bytes;
 
-    if (likeness == HTTP_SAME_VERSION)  /* any later change would meet a reader without a cache too */
+    if (likeness == HTTP_SAME_VERSION)  /* a later change would also affect a reader without a cache */
         record->unchecked.readers = 0;
     if (record->unchecked.readers && (likeness == HTTP_OTHER_VERSION || lacks_bytes))
         outdate(record);

@@ -1,4 +1,4 @@
-/* Remembers the HEADs that one process has taken from the cache, so that none of them cuts a file.
+/* Remembers the HEADs that one process has served from the cache, so that an outdated size truncates no download.
  *
  *   1. A reader asks for a file's size by a HEAD, which is a hit. Another program has replaced the file by a longer one.
  *   2. The reader asks for the bytes up to that size, without a pin (ranges.h). It gets the start of the new file.
@@ -6,8 +6,8 @@
  * So such a range is refused if it contradicts the HEAD. The fleet's store can't tell that, because another worker may have
  * invalidated the HEAD in between. From its first unpinned range on, the process also prefers the upstream's HEADs for that origin.
  *
- * Several readers may have taken the same HEAD, and their ranges look like those of a reader who has begun again. After the
- * first refusal, only a range that stops at the old size is refused. Each HEAD from the cache costs at most one refusal.
+ * Several readers may have got the same HEAD, and their ranges look like those of a reader who has restarted. After the
+ * first refusal, only a range that ends at the old size is refused. Each cached HEAD causes at most one refusal.
  *
  * A reader whose HEAD gives no size asks by a GET, as for a presigned URL. The GETs of that URL then count as HEADs.
  *
@@ -23,7 +23,7 @@
 
 #define HTTP_SERVED_URLS_MAX 65536u     /* beyond this, the least recently used one is forgotten */
 
-/* A zeroed one is empty. It must not move. */
+/* A zeroed struct is empty. It must not move. */
 struct http_served_heads {
     atomic_bool is_locked;
     atomic_bool has_sizeless;   /* some HEAD has given no size. Until then, a GET needs no lookup */
@@ -49,7 +49,7 @@ bool http_served_heads_has_unpinned(struct http_served_heads *, struct http_addr
 /* Return whether a HEAD of this URL has given no size. */
 bool http_served_heads_is_sizeless(struct http_served_heads *, struct http_address);
 
-/* Take the upstream's response to a range, and return whether its caller must not get it. */
+/* Check the upstream's response to a range, and return whether it must be withheld from the caller. */
 bool http_served_heads_refuse(struct http_served_heads *, struct http_address, struct http_range asked, const struct http_response *);
 
 #endif

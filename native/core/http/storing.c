@@ -72,7 +72,7 @@ static bool judge(struct http_exchange *x, const struct http_reply *reply)
         f->trip.arrived_at = x->result->trip.arrived_at;
         struct http_arrival arrival = {f->trip, reply->response.head.value[HTTP_AGE], x->has_authorization, x->result->has_signing_keys};
         http_entry_make(&f->entry, reply, &f->terms, &arrival, x->arena);
-        f->entry.kept_s = x->old ? x->old->kept_s : 0;          /* it must serve the clients that the old one has served */
+        f->entry.kept_s = x->old ? x->old->kept_s : 0;          /* keep it as long as the old entry's clients need */
         if (arrival.has_signing_keys)
             f->unstored = HTTP_DETAIL_SIGNING_KEYS;
     }
@@ -107,7 +107,7 @@ static bool make_entry(struct http_exchange *x)
         f->has_failed = f->is_declared = x->result->yes;
         if (!f->is_declared && x->result->has_raised) {
             f->unstored = HTTP_DETAIL_FAILED;
-            f->has_entry = f->reply.response.status >= 400;     /* a 403 still ends the stale response */
+            f->has_entry = f->reply.response.status >= 400;     /* a 403 still replaces the stale response */
             RETURN;
         }
     }
@@ -133,7 +133,7 @@ static void prepare(struct http_exchange *x, bool is_awaited, bool is_conditiona
     f->terms = x->request->terms;
     if (!old)
         return;
-    /* The new entry must serve the clients that the old one has served, unless it is not going to replace that. */
+    /* If the new entry will replace the old one, it must also serve the old entry's clients, so it gets their terms. */
     if (old->has_other_terms && (is_awaited || http_entry_has_reply(old)))
         f->terms = old->other_terms;
     if (is_conditional && !exchange_has_conditions(x) && x->request->method != HTTP_POST)       /* a POST would get a 412 */
@@ -149,7 +149,7 @@ static struct http_fetched report(const struct http_exchange *x)
         .is_abandoned = x->trouble,
         .has_failed = f->has_failed,
         .is_stored = is_judged && !f->unstored,
-        .is_new = !x->old && !exchange_asks_range(x->request),      /* or the log would advise to ignore `Range` */
+        .is_new = !x->old && !exchange_asks_range(x->request),      /* else the log would advise ignoring `Range` */
         .unstored = is_judged ? f->unstored : HTTP_DETAIL_NONE,
     };
 }

@@ -31,7 +31,7 @@ static inline bool text_ends(struct span s, struct span end)
 bool text_cut_start(struct span *, struct span start);
 bool text_cut_end(struct span *, struct span end);
 
-/* Remove the text up to the first separator, and that separator, and return the text. Without one, that is all. */
+/* Remove and return the text before the first separator, and drop that separator. If there is none, take all text. */
 struct span text_take(struct span *, uint8_t separator);
 
 struct span text_trim(struct span);             /* without white space at its ends */
@@ -39,7 +39,7 @@ struct span text_unquote(struct span);          /* without double quotes at its 
 size_t text_find(struct span, struct span part);        /* or TEXT_NOWHERE */
 size_t text_find_last(struct span, uint8_t);            /* or TEXT_NOWHERE */
 
-/* Write two digits in lower case for each byte. */
+/* Write two lower-case hex digits for each byte. */
 void text_write_hex(struct span, uint8_t *out);
 
 /* These three ignore case. */

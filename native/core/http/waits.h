@@ -1,4 +1,4 @@
-/* Decides how long a request may wait for peerage. Its read timeout cuts only what can be skipped without harm.
+/* Decides how long a request may wait for peerage. Its read timeout limits only waits that are safe to cut short.
  *
  *     the fleet       a quarter of the timeout, for all lookups. The request is then sent uncached
  *     a queue         until a quarter of the timeout is left. With less, an overloaded upstream would get only requests
@@ -6,12 +6,12 @@
  *     a pause         the whole timeout. Its end is known, so a longer one refuses at once
  *     another fetch   the whole timeout since that fetch has last received something, as on a connection of its own
  *
- * The node's start has no limit. Nor has an invalidation, or the beginning of a pause.
+ * These waits have no limit: the node's start, an invalidation, and the start of a pause.
  *
- * The engine gives the load of a *late* fetch to one waiter, as a relief. Without a read timeout of at most a minute, a
- * fetch is late after PEER_LOAD_TIMEOUT, or twice the slowest one from its origin. Otherwise, and if a repeat could be
- * refused and so fail all waiters, it is late only after the sum of its timeouts and the throttles' `wait`. That is at
- * least a minute, because a more patient waiter may have taken it over.
+ * When a fetch is *late*, the engine lets one waiter repeat it. If the read timeout is absent or over a minute, a fetch
+ * is late after PEER_LOAD_TIMEOUT, or twice the slowest fetch from its origin. Otherwise, or if a repeat could be
+ * refused and so fail all waiters, it is late only after the sum of its timeouts and the throttles' `wait`. That counts
+ * as at least a minute, because a more patient waiter may have taken the fetch over.
  */
 #ifndef PEERAGE_HTTP_WAITS_H
 #define PEERAGE_HTTP_WAITS_H
@@ -22,14 +22,14 @@
 #define HTTP_LOOKUP_S_MIN 0.1   /* a caller with little time left may still find what is stored */
 #define HTTP_PROGRESS_EVERY_S 0.1       /* how often a slow fetch tells its waiters that it receives bytes */
 
-/* The time of one request. A timeout of 0 is none. */
+/* The time budget of one request. A timeout of 0 means no timeout. */
 struct http_patience {
     double read_s;              /* for how long its caller waits for the next bytes */
     double all_s;               /* the sum of its timeouts */
     double cap_s;               /* the option `timeout`, if the cache fetches with this request */
     double unlimited_s;         /* for how long a caller without a timeout waits for another caller's silent fetch */
     double waited_s;            /* the part of `read_s` that has gone to the fleet, a queue or another caller's fetch */
-    bool has_awaited_fetch;     /* some of that was the upstream's silence towards another caller */
+    bool has_awaited_fetch;     /* part of `waited_s` was spent on another caller's silent fetch */
 };
 
 /* What else decides when a fetch is late. */
@@ -44,13 +44,13 @@ struct http_lateness {
 static inline bool http_is_brief(double took_s) { return took_s <= 0.01; }
 void http_count_wait(struct http_patience *, double took_s);
 
-/* Return a connect or read timeout as the option `timeout` leaves it. */
+/* Return a connect or read timeout, capped by the option `timeout`. */
 double http_capped_s(const struct http_patience *, double timeout_s);
 
 /* Return for how long a request may wait for a lookup. 0: without a limit. */
 double http_fleet_s(const struct http_patience *);
 
-/* Return for how long it may wait in a throttle, whose own `wait` has `left_s` left, using up this share of its timeout. */
+/* Return how long a request may queue in a throttle: at most `left_s`, and until `share` of its timeout is used up. */
 double http_queue_s(const struct http_patience *, double left_s, double share);
 
 /* Return for how long another caller's fetch may be silent. */
@@ -62,7 +62,8 @@ double http_waiting_s(const struct http_patience *);
 /* Return whether a caller who has waited for `total_s` must learn how much of that another caller's fetch was silent. */
 bool http_has_unnoted_wait(const struct http_patience *, double total_s);
 
-/* The longest that its own fetch may take; after how long without a byte one seems to hang; and when its own is late. */
+/* These return the longest time that a request's own fetch may take, the silence after which a fetch seems to hang, and
+ * the time after which its own fetch is late. */
 double http_fetch_s(const struct http_patience *, const struct http_lateness *);
 double http_hang_s(const struct http_patience *, const struct http_lateness *);
 double http_late_s(const struct http_patience *, const struct http_lateness *);
