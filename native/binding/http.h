@@ -13,7 +13,7 @@ static inline struct span span_of_bytes(PyObject *bytes) { return span_of(PyByte
 static inline PyObject *http_flag(bool is_set) { return is_set ? Py_True : Py_False; }      /* borrowed */
 static inline PyObject *http_number_or_none(int64_t n) { return n == HTTP_NO_NUMBER ? Py_NewRef(Py_None) : PyLong_FromLongLong(n); }
 
-/* http_loans.c: the objects and the memory that the core's spans point into. A zeroed loan is empty. */
+/* http_loans.c: a *loan* owns the objects and memory that the core's spans point into. A zeroed loan is empty. */
 struct http_loan {
     struct arena arena;
     PyObject *owners;
@@ -22,10 +22,10 @@ struct http_loan {
 PyObject *http_loan_keep(struct http_loan *, PyObject *);
 /* Free a loan, and return a result, or MemoryError if the arena has failed. The result may be NULL. */
 PyObject *http_loan_end(struct http_loan *, PyObject *result);
-/* These return false with an exception. The text of a `str` is in UTF-8, and its caller keeps the `str`. */
+/* On failure, these return false and set an exception. A `str` is lent as UTF-8, and the caller must keep it alive. */
 bool http_lend_text(struct http_loan *, PyObject *text, struct span *out);
 bool http_lend_headers(struct http_loan *, PyObject *headers, struct http_headers *out);
-enum { HTTP_LOWERED = 1, HTTP_IN_UTF_8 = 2 };   /* the names go into lower case; a `str` is not in Latin-1 */
+enum { HTTP_LOWERED = 1, HTTP_IN_UTF_8 = 2 };   /* lower the names; encode a `str` as UTF-8 instead of Latin-1 */
 bool http_lend_headers_as(struct http_loan *, PyObject *headers, unsigned how, struct http_headers *out);
 struct http_headers http_lowered_headers(struct http_headers, struct arena *);
 /* Return a text of `http_lend_text` with a question mark for each lone surrogate. An exception may be set afterwards. */
@@ -43,7 +43,7 @@ int http_read_terms(PyObject *, void *out);
 int http_headers_add(PyObject *module);
 PyObject *http_lowered(struct span name);
 
-/* http_rules.c. The first function gives a read its address and the served HEADs of this process. Its caller keeps both `str`. */
+/* http_rules.c. The first function sets a read's address and served HEADs. The caller must keep both `str` alive. */
 bool http_lend_address(struct http_loan *, PyObject *origin, PyObject *url, struct http_request *out);
 int http_rules_add(PyObject *module);
 

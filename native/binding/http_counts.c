@@ -409,8 +409,8 @@ static PyObject *tallies(struct counts_object *self, PyObject *unused)
     return list;
 }
 
-/* open_ages() -> the age of each open fetch, and the wait of each stream that stalls. Floats start no collection, which
- * might free a fetch while we look at its list. */
+/* open_ages() -> the age of each open fetch, and the wait of each stream that stalls. Creating floats never triggers
+ * the garbage collector, which might free a fetch while we walk its list. */
 static PyObject *open_ages(struct counts_object *self, PyObject *unused)
 {
     double now = now_s(self);
@@ -463,7 +463,7 @@ static PyObject *describe_kind(const struct http_kind *kind, double now)
         "refused_ago_seconds", ago_or_none(kind->refused_s, now));
 }
 
-/* kinds() -> a dict for each kind that has been used. If there were requests but no fetches, one is idle. */
+/* kinds() -> a dict for each kind in use. If there were requests but no fetches, the list has one idle kind. */
 static PyObject *kinds(struct counts_object *self, PyObject *unused)
 {
     double now = now_s(self);

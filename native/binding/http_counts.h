@@ -8,8 +8,8 @@
  *                                                   v
  *     COUNT_FETCH: http_sending_end --> END: http_counts_request
  *
- * A `Sending` that is freed before its end counts as nothing. So for a call that has reached another hook, which counts
- * it, skip `http_counts_request`, and call `http_sending_end` with `is_counted_elsewhere`.
+ * A `Sending` tracks one fetch, and is not counted if it is freed before its end. If a call has reached another hook,
+ * that hook counts it: skip `http_counts_request`, and call `http_sending_end` with `is_counted_elsewhere`.
  */
 #ifndef PEERAGE_BINDING_HTTP_COUNTS_H
 #define PEERAGE_BINDING_HTTP_COUNTS_H
@@ -22,7 +22,7 @@ int http_health_add(PyObject *module);  /* http_health.c, which http_counts_add 
 /* Return whether an object is a `Counts`. The class `Origin` in http/_caching/origin_counts.py derives from that. */
 bool http_counts_check(PyObject *);
 
-/* Count a request as its exchange has ended. Returns -1 with an exception, which only a signal or a log handler causes. */
+/* Count a request whose exchange has ended. Returns -1 with an exception, which only a signal or log handler causes. */
 int http_counts_request(PyObject *counts, const struct http_ending *);
 
 /* Return a new `Sending` for a SEND step, or NULL with an exception. `model` is empty unless the request goes to one.
@@ -32,8 +32,8 @@ PyObject *http_sending_begin(PyObject *counts, struct span method, struct span m
 /* Note that the request has left the throttles' queues, and is being sent. */
 void http_sending_sent(PyObject *sending);
 
-/* Note that the response's head has come. `is_stream` is `http_is_event_stream` of it.
- * Before Python reads the body ahead, it sets `Body.watcher` to the `Sending`, which so sees each wait for a part. */
+/* Note that the response's head has arrived. `is_stream` is the result of `http_is_event_stream` for that head. Before
+ * Python reads ahead, it sets `Body.watcher` to the `Sending`, which then sees each wait for a part of the body. */
 void http_sending_head(PyObject *sending, int status, bool is_stream);
 
 struct http_sending_end {

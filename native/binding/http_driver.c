@@ -140,7 +140,7 @@ static void take_trouble(struct driver *x)
     x->result = (struct http_result){.trouble = trouble, .was_sent = x->was_sent};
 }
 
-/* Take the next step, and return whether it may be carried out. The slots of a dropped coroutine go back when it is freed. */
+/* Get the next step, and return whether it may run. A dropped coroutine's slots are released when it is freed. */
 static bool advance(struct driver *x)
 {
     x->step = http_exchange_next(x->machine, &x->result);
@@ -166,7 +166,7 @@ void driver_abandon(struct driver *x)
     x->phase = DRIVER_ENDED;
     Py_CLEAR(x->held.ticket);
     Py_CLEAR(x->held.value);
-    /* These two refer to us. */
+    /* These two objects refer back to the driver, so they would form a cycle. */
     Py_CLEAR(x->held.steps);
     Py_CLEAR(x->held.trouble);
 }
@@ -192,7 +192,7 @@ static PyObject *conclude(struct driver *x)
     return x->held.cache_status ? Py_NewRef(Py_None) : NULL;
 }
 
-/* Go on with the present step, unless it has failed before it began. Return what `conclude` does, or a coroutine to await. */
+/* Run steps, but skip the current one unless `may_go_on`. Return the result of `conclude`, or a coroutine to await. */
 static PyObject *drive(struct driver *x, bool may_go_on)
 {
     x->phase = DRIVER_RUNNING;

@@ -6,10 +6,10 @@
  *                     |-------> the call: `send`, `arrived_body`, and what else only its library knows
  *                     \-------> `Steps` (python/peerage/http/_caching/steps.py): waits, users' functions, and rare rules
  *
- * A step is a routine (core/http/routines.h). If a function of Python returns a coroutine, the routine AWAITs it. For a
- * sync caller that coroutine never suspends, so the driver runs it at once. For an async one, `run` returns it, and
- * `Call.arun` brings its result to `resume` or `fail`. So no event loop waits here. Nor does a greenlet, because the
- * driver asks the engine through a function that Python has chosen for this caller.
+ * A step is a routine (core/http/routines.h). If a Python function returns a coroutine, the routine AWAITs it. For a
+ * sync caller that coroutine never suspends, so the driver runs it at once. For an async caller, `run` returns it, and
+ * `Call.arun` passes its result to `resume` or `fail`. So the driver never blocks an event loop. Nor does it block
+ * greenlets, because it asks the engine through a function that Python has chosen for this caller.
  *
  * A routine fails by ending with an exception. One caller at a time uses a driver, which runs without the binding's lock,
  * since it calls the application. It takes that lock for each use of the engine.
@@ -27,7 +27,7 @@
 /* The type `Front` has the options of one shield. `Shield` in python/peerage/http/_shield_settings.py derives from it. */
 struct front {
     PyObject_HEAD
-    struct http_loan loan;      /* it keeps all objects below */
+    struct http_loan loan;      /* keeps all objects below alive */
     struct http_options options;
     struct http_lifetimes lifetimes;
     double cap_s;
@@ -39,7 +39,7 @@ struct front {
     /* Its cache. Without one, `node` is NULL. */
     PyObject *node, *names, *stores[2], *lists;
     struct node_object *native;
-    PyObject *start_of_own;     /* of the generations that 0.14.0 has made in a named cache, or NULL */
+    PyObject *start_of_own;     /* the key prefix of the generations that 0.14.0 made in a named cache, or NULL */
     struct span start, start_of_generations;
     unsigned reading, asked_ttl_ms;
     Py_ssize_t small_bytes_max;
@@ -58,15 +58,15 @@ enum driver_routine {
     DRIVER_ROUTINE_COUNT
 };
 
-#define OPEN_LOADS_MAX 3u       /* that of a successor, of its entry, and of a note */
+#define OPEN_LOADS_MAX 3u       /* the loads of a successor, of its entry, and of an ETag's note */
 #define RANDOM_BYTES 8u
 #define GENERATION_BYTES (2 * RANDOM_BYTES + 2)
 
-/* A load that is ours. */
+/* A load that this caller holds: it must produce the key's value for all waiters (request coalescing). */
 struct open_load {
-    PyObject *load;             /* the engine's Load. NULL: it has ended, or its value goes nowhere */
+    PyObject *load;             /* the engine's Load. NULL: the load has ended, or its value won't be stored */
     PyObject *key;
-    PyObject *links, *token;    /* the value that it has given to `chain`, and the token that restores the earlier one */
+    PyObject *links, *token;    /* its value of the context variable `chain`, and the token that resets `chain` */
 };
 
 /* The references that a driver owns. Each may be NULL. python/peerage/_native.pyi explains those that Python sees. */
@@ -103,16 +103,16 @@ struct driver {
     struct http_reply lent;     /* a reply that `result` may point to */
 
     /* A read. */
-    struct span paths[2];       /* those whose generations are in its key */
+    struct span paths[2];       /* the paths whose generations are in its key */
     size_t path_count, path_at;
     struct http_headers keyed;
     bool has_only_redis;
     size_t load_count;
     uint8_t note;               /* the last byte of the key of an ETag's note */
-    uint8_t random[4 * RANDOM_BYTES];   /* the token of the one entry that it can make, and then those of generations */
+    uint8_t random[4 * RANDOM_BYTES];   /* random bytes: first its entry's token, then those for new generations */
     size_t random_used;
 
-    /* Its time. All moments are those of `time.monotonic`, but for `sent_at`. */
+    /* Its timing. All timestamps are from `time.monotonic`, except `sent_at`. */
     struct http_patience patience;
     bool knows_timeouts, is_waiter;
     double waiter_since, asked_at, wait_began, queue_until, progress_at, sent_at;
@@ -148,7 +148,7 @@ extern struct driver_state {
 #define ARGUMENT_COUNT(...) (sizeof(PyObject *[]){NULL, __VA_ARGS__} / sizeof(PyObject *) - 1)
 #define CALL_PLAIN(object, name) PyObject_CallMethodNoArgs((PyObject *)(object), http_state.name)
 
-/* Take what a function of Python has returned into `held.value`. TRY_AWAIT goes on after an exception. */
+/* Store a Python function's result in `held.value`, awaiting it if needed. TRY_AWAIT continues after an exception. */
 #define AWAIT_AT(number, returned)          \
     do {                                    \
         *place = (number);                  \
@@ -195,16 +195,16 @@ static inline PyObject *driver_site(const struct driver *x, int item) { return P
  * driver and are named after a step are routines. */
 
 /* http_exchange.c and http_front.c */
-int http_is_collected(void);                            /* whether the run of a cached function notes what the caller uses */
+int http_is_collected(void);                            /* whether a running cached function tracks dependencies */
 int http_front_add(PyObject *module);
 
 /* http_driver.c */
 PyObject *driver_run(struct driver *, PyObject *cover);
 PyObject *driver_resume(struct driver *, PyObject *result);
 PyObject *driver_fail(struct driver *, PyObject *error);
-void driver_abandon(struct driver *);                   /* end all that is open; it keeps a pending exception */
-bool driver_take(struct driver *, PyObject *returned);  /* it steals that, which may be NULL. false: the routine must wait */
-int driver_truth(PyObject *returned);                   /* it steals that too */
+void driver_abandon(struct driver *);                   /* end all open work, and keep any pending exception */
+bool driver_take(struct driver *, PyObject *returned);  /* steals `returned`, which may be NULL. false: must wait */
+int driver_truth(PyObject *returned);                   /* steals `returned` too */
 bool driver_catches(PyObject *type);                    /* clear an exception of this class, unless it is an interruption */
 PyObject *driver_caught(void);                          /* take the pending exception, with its traceback */
 bool driver_has_memory(struct driver *);
@@ -217,7 +217,7 @@ bool driver_sort(struct driver *);                      /* find its front and it
 PyObject *driver_route(struct driver *);                /* borrowed */
 PyObject *driver_model(struct driver *);                /* borrowed: a `str`, or None */
 bool driver_know_timeouts(struct driver *);
-bool driver_know_unshared(struct driver *);              /* why its origin shares nothing now */
+bool driver_know_unshared(struct driver *);              /* update `request.unshared` */
 
 /* http_lookups.c */
 bool driver_look(struct driver *);
@@ -230,19 +230,20 @@ PyObject *driver_peek(const struct front *, struct span key, unsigned reading); 
 PyObject *driver_known_list(struct driver *);           /* a new reference to its `Seen`, or None if Python must read the list */
 int driver_is_mixed(const struct front *);              /* whether the fleet has a worker of 0.14.0 */
 
-/* http_loads.c. `driver_question` leaves a Hit, a Load, PASS for a load whose value goes nowhere, or None. */
+/* http_loads.c. A *question* is a lookup request to the engine. `driver_question` leaves the answer in `held.value`: a
+ * Hit, a Load, PASS for a load whose value won't be stored, or None. */
 struct question {
     PyObject *key, *label;      /* the label may be NULL */
     unsigned flags;
-    double wait_s, late_s;      /* 0: no limit, and the node's own */
+    double wait_s, late_s;      /* a `wait_s` of 0 means no limit; a `late_s` of 0 means the node's default */
     struct span refused_token;
 };
 
 bool driver_pose(struct driver *, struct question);
 bool driver_question(struct driver *);
 bool driver_open_load(struct driver *);                 /* after any answer but a Hit */
-int driver_finish_small(struct driver *, PyObject *value, double ttl_s, struct span tags);      /* 0: it is too large */
-void driver_close_load(struct driver *);                /* pass the innermost one on; it keeps a pending exception */
+int driver_finish_small(struct driver *, PyObject *value, double ttl_s, struct span tags);      /* 0: too large */
+void driver_close_load(struct driver *);                /* release the innermost load, and keep any pending exception */
 const uint8_t *driver_random(struct driver *);          /* RANDOM_BYTES */
 bool driver_know_lateness(struct driver *);
 bool driver_unnoted_wait_s(struct driver *, double *out);

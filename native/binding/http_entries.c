@@ -25,7 +25,7 @@ bool http_lend_body(struct http_loan *loan, PyObject *body, struct http_reply *o
     return out->body_source;
 }
 
-/* Read the head that begins at an index of a tuple. The loan must have that tuple. */
+/* Read the head that begins at an index of a tuple. The loan must keep that tuple alive. */
 static bool lend_head_items(struct http_loan *loan, PyObject *tuple, Py_ssize_t first, struct http_reply *out)
 {
     long status = PyLong_AsLong(PyTuple_GET_ITEM(tuple, first + REPLY_STATUS));
@@ -50,7 +50,7 @@ bool http_lend_reply(struct http_loan *loan, PyObject *reply, struct http_reply 
     return http_loan_keep(loan, Py_NewRef(reply)) && lend_items(loan, reply, 0, out);
 }
 
-/* A library may give its reason as a text, which `http.client` has read as Latin-1. */
+/* A library may give the reason phrase as a `str`, which `http.client` has decoded as Latin-1. */
 bool http_lend_own_head(struct http_loan *loan, PyObject *head, struct http_reply *out)
 {
     if (!PyTuple_Check(head) || PyTuple_GET_SIZE(head) != REPLY_BODY)

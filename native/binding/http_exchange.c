@@ -206,7 +206,7 @@ static PyMethodDef methods[] = {
     {NULL, NULL, 0, NULL},
 };
 
-/* Its life. `struct driver_objects` has nothing but references. */
+/* Garbage collection. `struct driver_objects` holds only references, so it can be walked as an array. */
 
 #define HELD_COUNT (sizeof(struct driver_objects) / sizeof(PyObject *))
 

@@ -27,7 +27,7 @@ static bool forget_fetch(struct driver *x)
     return !x->held.steps || driver_truth(driver_call_steps(x, "forget_fetch", "()")) >= 0;
 }
 
-/* Python raises any exception again that is no refusal of a throttle. */
+/* Turn a throttle's refusal into the step's result. Python re-raises any other exception. */
 static void take_refusal(struct driver *x)
 {
     PyObject *reply, *reason;
@@ -80,7 +80,7 @@ static bool send_admitted(struct driver *x)
     if (x->held.sending)
         http_sending_sent(x->held.sending);
     if (x->request.method != HTTP_GET && x->request.method != HTTP_HEAD && !x->may_be_stored)
-        x->patience.waited_s = 0;       /* a write keeps its whole timeout, after which nobody would know its outcome */
+        x->patience.waited_s = 0;       /* a write gets its full timeout, since timing out leaves its outcome unknown */
     TRY_AWAIT(call_send(x));
     Py_CLEAR(x->held.asker);    /* the node may have changed meanwhile */
     if (!PyErr_Occurred())
@@ -217,7 +217,7 @@ void driver_check(struct driver *x)
 
 /* The step COUNT_FETCH. */
 
-/* Only Python's steps can have met an error, a refusal or a limit. Returns what keeps the error alive. */
+/* Ask `Steps` for any error, refusal or rate limit, which only it can have seen. The result keeps the error alive. */
 static PyObject *ask_for_failure(struct driver *x, struct http_sending_end *end)
 {
     PyObject *failure = x->held.steps ? driver_call_steps(x, "failure", "()") : Py_NewRef(Py_None);
@@ -234,7 +234,7 @@ static PyObject *ask_for_failure(struct driver *x, struct http_sending_end *end)
     return failure;
 }
 
-/* A waiter takes a fetch for late only after twice the slowest one that has succeeded. */
+/* Record the origin's slowest successful fetch. A waiter considers a fetch late only after twice that time. */
 static int note_duration(struct driver *x)
 {
     double took_s = driver_clock(http_state.time) - x->sent_at;

@@ -57,7 +57,7 @@ static int init_front(struct front *self, PyObject *args, PyObject *keywords)
         !read_patterns(self, patterns) || (PyTuple_GET_SIZE(stores) && !read_cache(self, stores, layout)))
         return -1;
     options->max_body = max_body;
-    self->steps_type = steps_type;      /* it marks the front as whole */
+    self->steps_type = steps_type;      /* set last: it marks the front as fully initialized */
     return 0;
 }
 

@@ -1,5 +1,5 @@
-/* Translates the workers' rows for core/http/health.h. A row is what `Counts.kinds` has returned in some worker, after JSON.
- * One of the previous release lacks some fields. Nothing here touches the binding's state. */
+/* Translates the workers' rows for core/http/health.h. A row is what `Counts.kinds` has returned in some worker, after
+ * JSON. A row from the previous release lacks some fields. Nothing here touches the binding's state. */
 #include "http_counts.h"
 
 #include <math.h>
@@ -23,7 +23,7 @@ static bool read_runs(PyObject *given, double age_s, struct health_runs *out)
     return true;
 }
 
-/* Return a field, or what stands for one that is absent or None. The caller checks for an exception. */
+/* Return a field of a row, or `absent` if the field is missing or None. The caller checks for an exception. */
 static double number_in(PyObject *row, const char *name, double absent)
 {
     PyObject *field = PyErr_Occurred() ? NULL : PyDict_GetItemString(row, name);

@@ -9,11 +9,11 @@
 
 #define UNCOUNTED ":"           /* the label which tells the owner not to count a miss (core/store/tallies.h) */
 #define LOAD_TIMEOUT_S 10.0     /* the default of that setting */
-#define WAITED_S_MIN 0.1        /* a load that has come later than this was another caller's before */
+#define WAITED_S_MIN 0.1        /* a load granted after this long was first held by another caller */
 
 enum load_item { LOAD_ID, LOAD_CHAIN, LOAD_IS_RELIEF = 9 };
 
-/* Questions. */
+/* Requests to the engine. */
 
 bool driver_pose(struct driver *x, struct question q)
 {
@@ -29,7 +29,7 @@ bool driver_pose(struct driver *x, struct question q)
 static bool is_hit(PyObject *answer) { return Py_IS_TYPE(answer, state.hit); }
 static bool is_load(PyObject *answer) { return Py_IS_TYPE(answer, state.load); }
 
-/* Return whether an answer needs no reading. That is for large values, errors, and the engine's rare words. */
+/* Return whether an answer is usable as it is. Python interprets large values, errors and rare answers. */
 static bool is_plain(PyObject *answer)
 {
     return is_load(answer) || (is_hit(answer) && !Py_IS_TYPE(PyStructSequence_GetItem(answer, 0), http_state.manifest));
@@ -76,15 +76,15 @@ bool driver_open_load(struct driver *x)
     return true;
 }
 
-/* Let the questions that are asked during a load carry its key, so that one for the same key is no deadlock. */
+/* Make requests during a load carry the load's key, so that a nested request for the same key does not deadlock. */
 static void enter_chain(struct open_load *open)
 {
     open->links = PySequence_List(PyStructSequence_GetItem(open->load, LOAD_CHAIN));
     open->token = open->links ? PyContextVar_Set(state.chain, open->links) : NULL;
 }
 
-/* A task that began during the load has a copy of the context, so the links are emptied too. A dropped coroutine is
- * closed in any context, where there is nothing to reset. */
+/* Undo `enter_chain`. Empty the links too, because a task that began during the load has a copy of the context. A
+ * dropped coroutine may be closed in another context, where there is nothing to reset. */
 static void leave_chain(struct open_load *open)
 {
     if (PyList_SetSlice(open->links, 0, PY_SSIZE_T_MAX, NULL) < 0 || PyContextVar_Reset(state.chain, open->token) < 0)
@@ -109,7 +109,7 @@ void driver_close_load(struct driver *x)
     driver_take_back(pending);
 }
 
-/* End the innermost load with a list of items, which this steals. It may be NULL. */
+/* End the innermost load with a list of items, whose reference this steals. The list may be NULL. */
 static bool finish_with(struct driver *x, PyObject *items)
 {
     struct open_load *open = innermost(x);
@@ -195,7 +195,7 @@ static bool become_waiter(struct driver *x)
     return true;
 }
 
-/* Give all the time that this caller has waited, if another caller's fetch may have taken some of it, and otherwise 0. */
+/* Set `out` to this caller's total wait if another caller's fetch may have caused part of it, and otherwise to 0. */
 bool driver_unnoted_wait_s(struct driver *x, double *out)
 {
     bool has_waited = x->is_waiter;
@@ -312,7 +312,7 @@ static PyObject *key_of_note(struct driver *x)
     return http_joined((struct span[]){driver_front(x)->start, TEXT("n"), span_of(hex, sizeof hex), generation, span_of(&x->note, 1)}, 5);
 }
 
-/* Return this process's copy of the note as a Hit, or else pose the question for it, and return None. */
+/* Return this process's copy of the note as a Hit. Without a copy, prepare a request for it, and return None. */
 static PyObject *look_for_note(struct driver *x)
 {
     const struct front *front = driver_front(x);

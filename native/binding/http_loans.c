@@ -63,7 +63,7 @@ static bool is_header(PyObject *pair)
            PyBytes_Check(PyTuple_GET_ITEM(pair, 1));
 }
 
-/* A subclass of str counts by its content, whatever its __str__ hides. */
+/* Lend a header's name or value. A subclass of str is read by its content, whatever its __str__ returns. */
 static bool lend_field(struct http_loan *loan, PyObject *field, unsigned how, struct span *out)
 {
     if (!PyBytes_Check(field) && !PyUnicode_Check(field))
@@ -84,7 +84,7 @@ static bool lend_field(struct http_loan *loan, PyObject *field, unsigned how, st
 /* Return the items as a new list of tuples, which no other thread can change, and count their values. */
 static PyObject *steady_items(PyObject *given, size_t *values)
 {
-    /* The length of a view would take calls of Python. */
+    /* Use an iterator, because asking a view for its length would call Python code. */
     PyObject *iterable = PyList_CheckExact(given) || PyTuple_CheckExact(given) ? Py_NewRef(given) : PyObject_GetIter(given);
     PyObject *items = iterable ? PySequence_List(iterable) : NULL;
 

@@ -6,8 +6,8 @@
 #include "core/http/paths.h"
 #include "shell/client/throttling.h"
 
-#define GENERATION_FORMAT TEXT(".2")    /* it ends a generation that has tags. Those of 0.13.0 have none */
-#define UNLISTED_S 10.0         /* the lifetime of a generation that the writes of 0.14.0 may miss, because it could not be listed */
+#define GENERATION_FORMAT TEXT(".2")    /* the suffix of a generation with tags. Those of 0.13.0 have none */
+#define UNLISTED_S 10.0  /* the lifetime of a generation that could not be listed, so 0.14.0's writes may miss it */
 
 /* This process's store. */
 
@@ -57,7 +57,7 @@ int driver_is_mixed(const struct front *front)
     return is_mixed;
 }
 
-/* Whether the list has a named cache, in which 0.14.0 has then made generations of its own. */
+/* Whether the origin's list of caches has this named cache. If so, 0.14.0 has made its own generations there. */
 enum listing { LISTING_FAILED = -1, UNLISTED, LISTED, LIST_UNKNOWN };
 
 static enum listing listing_of(struct driver *x)
@@ -82,7 +82,7 @@ static struct http_headers headers_to_key(struct driver *x)
             headers.count = 0;
         Py_XDECREF(signed_headers);
     }
-    if (x->request.method == HTTP_POST)         /* its decoded body is keyed, whatever size the compressed one has */
+    if (x->request.method == HTTP_POST)         /* the key covers the decoded body, whatever its compressed size */
         headers = http_headers_without(headers, &TEXT("content-length"), 1, &x->loan.arena);
     return http_keyed_headers(&front->options.ignored, headers, &x->loan.arena);
 }
@@ -201,7 +201,7 @@ static void look(struct driver *x)
     if (hit)
         driver_note_look(x, hit);
     Py_XDECREF(hit);
-    /* Only a named origin has the option `timeout`, and it comes last. */
+    /* Only the shield of a named origin has the option `timeout`, and that shield is the last one. */
     x->patience.cap_s = ((struct front *)PyTuple_GET_ITEM(shields, PyTuple_GET_SIZE(shields) - 1))->cap_s;
 }
 
@@ -279,7 +279,8 @@ static bool load_generation(struct driver *x)
     END;
 }
 
-/* Replacing a generation that 0.13.0 has made would disown running fetches. So it gets a second one, under this key. */
+/* Return the key of a *supplement*: a second generation for a path that has one from 0.13.0. Replacing the old
+ * generation instead would discard the results of running fetches. */
 static PyObject *key_of_supplement(struct driver *x, struct span generation)
 {
     uint8_t *hex = arena_take(&x->loan.arena, generation.bytes, 2);
@@ -341,7 +342,7 @@ static bool make_key(struct driver *x)
     END;
 }
 
-/* Log why the request is sent uncached. The exception stays. */
+/* Log why the request is sent uncached. The exception stays pending. */
 static void note_unavailable(struct driver *x)
 {
     if (!PyErr_ExceptionMatches(state.error) || !errors_may_ignore())
@@ -377,7 +378,7 @@ bool driver_find_anew(struct driver *x)
 
 /* The step ADOPT. */
 
-/* Ask for the generation that 0.13.0 may have made in a named cache. It has listed none. */
+/* Prepare a request for the generation that 0.13.0 may have made in a named cache. That release lists no caches. */
 static bool pose_for_former(struct driver *x)
 {
     PyObject *key = generation_key(x, span_of_bytes(driver_front(x)->start_of_own), x->path);

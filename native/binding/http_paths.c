@@ -3,7 +3,7 @@
 
 #include "core/http/paths.h"
 
-/* Spelling. */
+/* Formatting tuples as Python's `repr` does. */
 
 static bool needs_no_escape(struct span text)
 {
@@ -120,5 +120,5 @@ static PyMethodDef functions[] = {
     {NULL, NULL, 0, NULL},
 };
 
-/* They touch no state of the binding, so they need no lock. */
+/* These functions touch no state of the binding, so they need no lock. */
 int http_paths_add(PyObject *module) { return PyModule_AddFunctions(module, functions); }

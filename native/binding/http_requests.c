@@ -73,7 +73,7 @@ PyObject *driver_route(struct driver *x)
     return route;
 }
 
-/* Return the name in a body, or None. A visitor may have chosen it. */
+/* Return the model name in the request's body, or None. A visitor may have chosen that name. */
 static PyObject *model_in_body(struct driver *x)
 {
     const struct http_head *head = &x->request.head;
@@ -145,7 +145,7 @@ bool driver_know_unshared(struct driver *x)
     return true;
 }
 
-/* The role. These functions return 1 for a read, whose terms they have set. */
+/* Finding the request's role. For a read, the functions that decide it return 1 and set its terms. */
 
 static int ask_front(struct front *front, const char *name, PyObject *argument)
 {
@@ -237,8 +237,8 @@ static bool may_cache_get(const struct driver *x, const struct front *front)
     return front->has_ttl_function || http_may_cache_get(&front->lifetimes, x->path);
 }
 
-/* Return whether a request that is no read may change what a cache has. One to a model changes nothing, but a site's
- * /api/messages may look the same. */
+/* Return whether a request other than a read may change cached responses. A request to a model changes nothing, but a
+ * site's own /api/messages may look like one. */
 static int invalidates(struct driver *x, const struct front *first, const struct front *last)
 {
     PyObject *model = driver_model(x);
@@ -262,7 +262,7 @@ static struct front *front_in(PyObject *cover, bool is_last)
     return NULL;
 }
 
-/* A cover has the shield of the client, that of the named origin, or both. The first cache among them answers a read. */
+/* A *cover* lists a request's shields: the client's, the named origin's, or both. The first cache answers a read. */
 bool driver_sort(struct driver *x)
 {
     struct front *first = front_in(x->held.cover, false), *last = first ? front_in(x->held.cover, true) : NULL;

@@ -27,7 +27,7 @@ int driver_read_flag(PyObject *object, void *out)
 
 #define FLAG(field) driver_read_flag, &(field)
 
-/* None, or (fault, is_unsent, is_cut_short). */
+/* Convert None, or the tuple (fault, is_unsent, is_cut_short), to a struct http_error. */
 int driver_read_error(PyObject *object, void *out)
 {
     struct http_error *error = out;

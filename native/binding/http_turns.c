@@ -1,7 +1,7 @@
 /* Enters and leaves the throttles of a request (see http_driver.h).
  *
- * python/peerage/http/_sending/turns.py plans the *turns*, each of which has a *gate* for each throttle that it enters.
- * throttling.py beside it waits out pauses, books costs, and leaves after a failure or a stream. */
+ * python/peerage/http/_sending/turns.py plans one *turn* for each declared throttle, with a *gate* for each throttle
+ * that the turn enters. throttling.py there waits out pauses, charges costs, and leaves after a failure or a stream. */
 #include "http_driver.h"
 
 #include <math.h>
@@ -18,7 +18,7 @@ static PyObject *gates_of(const struct driver *x) { return PyTuple_GET_ITEM(turn
 static PyObject *gate_of(const struct driver *x) { return PyTuple_GET_ITEM(gates_of(x), x->gate_at); }
 static PyObject *throttle_of(const struct driver *x) { return PyTuple_GET_ITEM(gate_of(x), GATE_THROTTLE); }
 
-/* A cover remembers its turns by the model, unless they depend on anything else. */
+/* Find the request's turns. A cover caches them by model, unless they depend on anything else. */
 bool driver_know_turns(struct driver *x)
 {
     PyObject *model = x->held.turns ? NULL : driver_model(x);
@@ -102,7 +102,8 @@ static bool has_pauses(const struct driver *x)
     return has_any;
 }
 
-/* Enter a throttle without limits, unless anything is paused, or only the decider can tell. Returns whether that is all. */
+/* Try the fast path into a throttle without limits. Returns false if the request must take the normal path, because
+ * something is paused or the decider (the member that keeps the queues) must be asked. */
 static bool pass_freely(struct driver *x)
 {
     x->gate_at = 0;
@@ -116,7 +117,8 @@ static bool pass_freely(struct driver *x)
     return true;
 }
 
-/* This worker's copy of the pauses is current after any grant, so the request looks again once it has its slots. */
+/* Enter one turn's gates. A grant updates this worker's copy of the pauses, so the request checks for pauses again once
+ * it has its slots. */
 static bool take_turn(struct driver *x)
 {
     BEGIN(IN_TURN);
@@ -130,7 +132,7 @@ static bool take_turn(struct driver *x)
     UNWINDING(Py_XSETREF(x->held.costs, has(turn_of(x), TURN_IS_PRICED) ? driver_call_steps(x, "costs_of", "(O)", turn_of(x)) : NULL));
     x->queue_until = driver_now() + PyFloat_AS_DOUBLE(PyTuple_GET_ITEM(turn_of(x), TURN_WAIT_S));
     do {
-        if (has_pauses(x))      /* a paused request must use up no turn of another */
+        if (has_pauses(x))      /* a paused request must not use up another request's turn */
             AWAIT(driver_call_steps(x, "await_pauses", "(Od)", turn_of(x), x->queue_until));
         for (x->gate_at = 0; !PyErr_Occurred() && x->gate_at < PyTuple_GET_SIZE(gates_of(x)); x->gate_at++)
             TRY(pass_gate(x));
@@ -163,7 +165,7 @@ static bool note_success(PyObject *gate)
     return now ? PyList_SetItem(succeeded_at, 0, now) == 0 : succeeded_at == Py_None;
 }
 
-/* Give the last slot back after a success. Return None, or the wait until the decider knows. */
+/* Release the last slot after a success. Return None, or the wait for the decider to learn of the release. */
 static PyObject *give_back_last(struct driver *x)
 {
     Py_ssize_t last = PyList_GET_SIZE(x->held.slots) - 1;
@@ -180,7 +182,7 @@ static PyObject *give_back_last(struct driver *x)
     return out;
 }
 
-/* The narrowest throttle comes last, because the wait for its news covers the others. */
+/* Leave the throttles. The narrowest is left last, because waiting for its release to arrive covers the others too. */
 bool driver_leave(struct driver *x)
 {
     const struct http_leaving *leaving = &x->step->leaving;

@@ -7,7 +7,7 @@
 
 #include "core/http/paths.h"
 
-/* Append the place of a key, which this steals. */
+/* Append a key to `places`, the list of what to delete. This steals the reference to the key. */
 static bool add_place(PyObject *places, PyObject *key)
 {
     PyObject *place = key ? Py_BuildValue("Ny", key, "") : NULL;
@@ -28,7 +28,7 @@ static bool add_path(struct driver *x, PyObject *places, PyObject *starts, struc
     return is_added;
 }
 
-/* `starts` has the beginning of the keys in each listed cache. The path itself also goes in the caller's own cache. */
+/* List the keys to delete. `starts` has each listed cache's key prefix. The caller's own cache loses the path too. */
 static PyObject *places_in(struct driver *x, PyObject *starts, bool with_above)
 {
     PyObject *own = driver_front(x)->start_of_own, *places = PyList_New(0);
@@ -59,8 +59,8 @@ static bool is_simple(struct driver *x)
            doubts_list(driver_front(x)) == 0;
 }
 
-/* Return the places to delete, or None. A failed write spares the paths above it, because their stale lists may have to
- * hide an outage. So does a request to a model. */
+/* Return the keys to delete, or None. A failed write does not invalidate the paths above it, because their stale
+ * responses may be needed during an outage. Nor does a request to a model. */
 static PyObject *places_of(struct driver *x)
 {
     bool with_above = x->step->has_succeeded && driver_model(x) == Py_None;
@@ -68,7 +68,7 @@ static PyObject *places_of(struct driver *x)
 
     if (!seen || seen == Py_None)
         return seen;
-    /* A write that reaches other paths must have ended the adoption of the responses of 0.13.0. */
+    /* Before a write invalidates other paths, the adoption of 0.13.0's responses must have been stopped. */
     bool is_changed = PyLong_AsUnsignedLongLongMask(PyTuple_GET_ITEM(seen, SEEN_CHANGED)) & PyLong_AsUnsignedLongLongMask(driver_site(x, SITE_BIT));
     Py_SETREF(seen, with_above && !is_changed ? Py_NewRef(Py_None) : places_in(x, PyTuple_GET_ITEM(seen, SEEN_STARTS), with_above));
     return seen;
