@@ -32,7 +32,7 @@ static enum appended open_log(struct journal *j, struct port *port, uint64_t clo
 
     if (!names_list(port, l->digest, l))
         return l->error == PORT_SCARCE ? APPEND_SCARCE : APPEND_FAILED;
-    if (l->current && l->current == closed) {       /* it is still open, so somebody has removed the log */
+    if (l->current && l->current == closed) {       /* the generation is still open, so somebody removed the log */
         port->call->tell(port, NEWS_FILE_MISSING);
         return lineage_void(j, port, false) == PORT_FAILED ? APPEND_FAILED : APPEND_RACED;
     }
@@ -111,8 +111,8 @@ static int sync_open_log(struct journal *j, struct port *port)
                        j->config.is_durable && keeps_rule(j, JOURNAL_RULE_SYNC));
 }
 
-/* Sync the log before a guest's write is confirmed. The guest may end right afterwards, and leave no process that
- * would. */
+/* Sync the log before a guest's write is confirmed. The guest may exit right afterwards, and leave no process to sync
+ * the log. */
 static enum appended sync_for_guest(struct journal *j, struct port *port)
 {
     if (!j->config.is_durable || !j->log.file.generation)
@@ -133,7 +133,7 @@ static bool make_room(struct journal *j, struct port *port, uint64_t bytes)
         return true;
     if (!names_list(port, l->digest, l) || !l->has_live)
         return true;
-    /* Appends can't wait for a purge, which waits for appends. It needs little room for its base, so they get that. */
+    /* Appends can't wait for a purge, since it waits for them. Its base is small, so appends get the base's room. */
     bool awaits_purge = l->stray_ms != NEVER_MS;
     uint64_t cap_bytes = room_cap(j, port, l) * (awaits_purge ? 2 : 1);
     enum room room = room_for(cap_bytes, l, bytes);

@@ -15,8 +15,8 @@
  *             TIME.stray, TIME.forgot  with a roll: it has strays since then, or lacks older tombstones (strays.c)
  *         older/RANDOM.generation/     closed, and being merged
  *
- * A path never comes back once it has gone. So a process that stalls between a decision and its effect
- * can't harm newer files.
+ * A path is never reused once it has been removed. So a process that stalls between a decision and its effect can't
+ * harm newer files.
  */
 #ifndef PEERAGE_JOURNAL_NAMES_H
 #define PEERAGE_JOURNAL_NAMES_H
@@ -62,9 +62,9 @@ struct listing {
     uint32_t count, room;
     uint64_t lineage, current, older;       /* the ids of the lineage and of its two generations; 0: there is none */
     bool has_live, is_whole, has_roll;
-    bool has_strays, purges;                /* whether the current generation has a mark of strays, and the older one */
-    unsigned names;                         /* on the roll */
-    uint64_t stray_ms, forgot_ms;           /* the oldest such mark, or NEVER_MS, and the latest time of forgetting */
+    bool has_strays, purges;                /* whether the current and the older generation have a stray marker */
+    unsigned names;                         /* how many other hosts the roll names */
+    uint64_t stray_ms, forgot_ms;           /* the oldest `stray` marker or NEVER_MS, and the latest `forgot` marker */
     uint64_t log_bytes, base_bytes, bytes;  /* the sizes of the logs, of the bases, and of all files */
     uint64_t digest;                        /* a digest of the holder markers, and of the names below `live` */
     int error;                              /* the port's error if the listing has failed, and is empty; else 0 */

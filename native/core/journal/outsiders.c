@@ -1,8 +1,9 @@
-/* An outsider is a worker that neither shares the files, nor keeps others on another host. Its writes bypass them, so they must go.
+/* An *outsider* is a worker that neither shares the files, nor keeps a journal on another host. Its writes bypass the
+ * files, so the files must be discarded.
  *
- * A member without a marker need not be one. Its marker may be on its way. Or it has left and removed the marker,
- * and this node has not heard of that yet, as after a stall. So it counts only once it has answered a request that
- * was sent after its marker was missed, or has stayed a member for longer than a dead one does.
+ * A member without a marker need not be an outsider. It may be about to create its marker. Or it has left and removed
+ * the marker, and this node does not know that yet, as after a stall. So it counts only once it has answered a request
+ * that was sent after its marker was found missing, or has stayed a member for longer than a dead node would.
  */
 #include "core/journal/journal_state.h"
 

@@ -4,7 +4,8 @@
 #include "core/journal/merge_files.h"
 #include "core/store/manifests.h"
 
-/* The caches of peerage's records, as keys spell them. One-time codes are the application's, so their cache is not here. */
+/* The caches of peerage's own records, as keys spell them. The cache of one-time codes is not listed, because they
+ * belong to the application. */
 static const char *const record_caches[] = {
     "peerage.paths", "peerage.polls", "peerage.routes", "peerage.throttles", "peerage.versions", "peerage%20leases",
 };

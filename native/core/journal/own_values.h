@@ -15,8 +15,8 @@
 
 /* Return whether a recovery of the port's journal would find an own value. */
 bool own_values_in_journal(struct port *, const struct seal *, const struct rendezvous *, uint64_t boot_id);
-/* Return whether a snapshot, a file of spares or a log of writes has one. The source's `take` is not used. A value counts
- * even if another file has its delete. */
+/* Return whether a snapshot, a file of spilled values or a log of writes has an own value. The source's `take` is not
+ * used. A value counts even if another file has its delete. */
 bool own_values_in_snapshot(const struct snapshot_source *, const struct seal *, uint64_t wall_ms);
 
 #endif

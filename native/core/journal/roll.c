@@ -56,11 +56,11 @@ bool roll_describe(struct journal *j, struct port *port, const struct scan *s, b
     return has_changed || (runs && !scan_is_running(s));
 }
 
-/* Who is back. */
+/* Which hosts have returned. */
 
 static bool is_other_worker(const struct peer *p) { return !p->is_self && !p->is_guest; }
 
-/* Return whether the member's files belong with these, and it is in this node's attempt. */
+/* Return whether the member has the same roll as this node, and takes part in the same recovery attempt. */
 static bool is_comrade(const struct scan *s, const struct peer *p)
 {
     return is_other_worker(p) && p->report.files.digest == s->barrier.own.files.digest && p->report.attempt == s->barrier.own.attempt;

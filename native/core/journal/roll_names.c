@@ -2,12 +2,13 @@
  *
  *     "PGR" | version 1 (=1) | the host's last known address 18
  *
- * Only the file's name counts, and the address is for people. Release 0.14.0 takes that name for the sign of a missing
- * log (names.h), so a rollback voids the files. A roll without names is being made, and counts for nothing.
+ * Only the file's name matters, and the address is for people. Release 0.14.0 reads that name as the sign of a missing
+ * log (names.h), so a rollback voids the files. A roll without names is still being created, and is not valid.
  */
 #include "core/journal/journal_state.h"
 
-/* The name of an owner whose files are unknown or outdated. No host ever answers to it, because real lineages are odd. */
+/* The roll's name for an owner whose files are unknown or outdated. No host ever matches that name, because real
+ * lineage ids are odd. */
 #define NO_LINEAGE 2u
 #define MAGIC 0x50475201u
 #define NAME_BYTES 22u
@@ -68,7 +69,7 @@ static uint64_t name_of(const struct scan *s, const struct peer *p)
 
     if (!scan_is_other_host(p))
         return 0;
-    if (scan_is_in_the_way(s, p))       /* it may void the files, and until then it spoils a roll */
+    if (scan_is_in_the_way(s, p))       /* this outsider may void the files, and blocks the roll until then */
         return s->files.has_roll && p->is_candidate ? NO_LINEAGE : 0;
     if (roll_has(&s->files, lineage) || (lineage && p->is_met && p->report.step == ROLL_RUNNING))
         return lineage;

@@ -12,7 +12,7 @@ bool ids_has(const struct ids *ids, uint64_t id)
     return false;
 }
 
-/* If memory is short, the id is not added. */
+/* Add an id to the set. If memory is short, the id is not added. */
 void ids_add(struct ids *ids, uint64_t id)
 {
     uint64_t *at = ids_has(ids, id) ? NULL : mem_room(ids->at, ids->count, &ids->room, sizeof id);
@@ -63,8 +63,8 @@ static bool has_marker(struct port *port, const struct scan *s, uint64_t node_id
     return found && found->detail == boot_id;
 }
 
-/* A node makes its first marker before it joins, and its second afterwards. So the scan is repeated if the members
- * change while the folder is read. */
+/* A node makes its member marker before it joins, and its holder marker afterwards. So the scan is repeated if the
+ * members change while the folder is read. */
 bool scan_take(struct journal *j, struct port *port, struct scan *s)
 {
     for (unsigned tries = 0;; tries++) {
@@ -138,7 +138,7 @@ bool scan_is_in_the_way(const struct scan *s, const struct peer *p)
         return is_heard && !keeps && scan_has_others(s);
     if (p->is_near || (l->error && (l->error != PORT_SCARCE || scan_is_running(s))))
         return true;
-    /* It may be a container that has left, or a host that has these very files, by a mount or a copy. */
+    /* The member may be a container that has left, or a host that has these very files through a mount or a copy. */
     if (names_find(l, FILE_MEMBER, p->node_id) || names_find(l, FILE_HOLDER, p->node_id))
         return true;
     return is_heard ? !keeps || (l->lineage && p->report.files.lineage == l->lineage) : l->has_live && !l->has_roll;

@@ -1,4 +1,4 @@
-/* Nobody hands off what the receiver reads from the files.
+/* After a crash, the handoff omits the entries that its receiver reads from the files.
  *
  * A crash moves keys, so each node owes the others a handoff. But every candidate also reads its own share of the
  * files, which is much cheaper. So the handoff waits for the end of that round, and then leaves old set values out:
@@ -30,7 +30,7 @@ void shares_hold_handoff(struct journal *j, struct port *port, const struct scan
     unlock(port);
 }
 
-/* The others may be slower than this node. So they get as much time again, and PEER_LOAD_TIMEOUT. */
+/* Other nodes may be slower. So the handoff waits for as long again as this node has taken, plus PEER_LOAD_TIMEOUT. */
 void shares_note_progress(struct journal *j, uint64_t now_ms)
 {
     uint64_t spent_ms = now_ms - min_u64(j->watch.shared_since_ms, now_ms);

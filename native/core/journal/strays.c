@@ -4,14 +4,14 @@
  *      reports its oldest mark, and all keep their tombstones since then, and since TOMBSTONE_MARGIN_MS before.
  *   2. The compaction of a marked generation is a *purge*: each worker seeds its memory anew, and the old values go.
  *   3. An absent host is struck off the roll only while there is no mark, because strays may need its tombstones.
- *   4. One worker appends a heartbeat, so that the files show until when they have followed the fleet.
+ *   4. One worker appends a heartbeat, so that the files show until when they have tracked the fleet.
  */
 #include "core/journal/journal_state.h"
 
-#define PURGE_AFTER_MS 60000u       /* one purge covers the strays of so long */
-#define PURGE_MS_MAX 300000u        /* the files are void if one takes longer, because nothing is compacted meanwhile */
+#define PURGE_AFTER_MS 60000u       /* strays collect for this long before one purge removes them */
+#define PURGE_MS_MAX 300000u        /* a longer purge voids the files, because nothing is compacted meanwhile */
 
-/* Return whether the node holds just its own keys, and a mark covers all that it has given up. */
+/* Return whether the node holds only its own keys, and a stray marker covers all keys that it has given up. */
 static bool is_calm(const struct scan *s) { return s->barrier.is_placed && s->barrier.cleaned_ms == s->marked_ms; }
 
 bool strays_mark(struct journal *j, struct port *port, const struct scan *s, uint64_t since_ms)

@@ -1,5 +1,5 @@
-/* Suspension: a node without access to the directory (core/roster) neither reads nor removes a file, and while it is
- * apart it appends nothing. When it gets access again, it recovers first, and then records its own writes. */
+/* Suspension: a node without access to the directory (core/roster) neither reads nor removes a file. While other nodes
+ * use the directory, it appends nothing. When it regains access, it recovers first, and then records its own writes. */
 #include "core/journal/journal_state.h"
 
 /* Create a holder marker that belongs to no node, so that the candidates recover from the files. */
@@ -8,8 +8,8 @@ static void leave_orphan(struct journal *j, struct port *port)
     lineage_touch(port, &(struct file){FILE_HOLDER, .id = journal_random(j, port)});
 }
 
-/* Append the last records, and stop recording. An orphan makes the other side recover again, since it may have done
- * so before this last append. */
+/* Append the last records, and stop recording. An orphan makes the other partition recover again, since it may have
+ * recovered before this last append. */
 static void part(struct journal *j, struct port *port, const struct scan *s)
 {
     append_all(j, port);

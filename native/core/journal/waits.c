@@ -1,7 +1,7 @@
 /* The entry points that run under the node's lock: above all, when reads and writes must wait.
  *
- * They wait from the moment when entries may be missing from memory, before anybody has seen the files.
- * The next look (watch.c) ends that, at once if it finds no orphan.
+ * Reads and writes wait as soon as entries may be missing from memory, before anybody has checked the files. The next
+ * look at the files (watch.c) ends the wait, at once if it finds no orphan.
  */
 #include "core/journal/journal_state.h"
 
@@ -73,8 +73,8 @@ bool journal_is_guest(const struct journal *j)
     return is_candidate(list) && list->members[list->self].guest;
 }
 
-/* Return whether this node answers requests for keys itself. A node that is no candidate does so only while there is
- * none. */
+/* Return whether this node answers requests for keys itself. A node that is no candidate does so only while there are
+ * no candidates. */
 static bool answers_for_keys(const struct member_list *list)
 {
     return list && (is_candidate(list) || !list->candidates);
