@@ -3,9 +3,9 @@
 The engine decides (native/core/throttle).
 
 - `_throttle.py` and `_turn.py` have the public classes.
-- `_block.py` enters and leaves their blocks, and `_slots.py` those of shielded clients.
+- `_block.py` enters and leaves their blocks, and `_slots.py` does the same for shielded clients.
 - `_arguments.py` reads the limits, and `_retry_after.py` the length of a pause.
 - `_saved_pauses.py` stores pauses, so that they outlast a crash.
-- `_waits.py` waits for the engine, and `_refusals.py` words its refusals.
-- `_reports.py` serves the monitors, and `_hints.py` the log.
+- `_waits.py` waits for the engine, and `_refusals.py` turns the engine's refusals into exceptions.
+- `_reports.py` describes the throttles for monitoring, and `_hints.py` logs advice.
 """

@@ -16,8 +16,8 @@ COUNT_MAX = 10**9
 UNLIMITED = -1
 
 _RATE = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(?:/|per\s)\s*(\S.*)")
-_THOUSANDS = re.compile(r"[1-9][0-9]{0,2}\.[0-9]{2}0")  # a fraction needs no 0 at its end
-# A count as people write it in prose: with separators between its digits, or with a letter for its zeros.
+_THOUSANDS = re.compile(r"[1-9][0-9]{0,2}\.[0-9]{2}0")  # a trailing 0 suggests that the point separates thousands
+# Matches a count as people write it in prose: with thousands separators, or with a suffix such as "k".
 _WRITTEN = re.compile(r"\s*([0-9]+(?:[^0-9/a-zA-Z][0-9]+)*)(?:\s?([kKM]))?(\s*(?:/|per\s).*)")
 _GROUPED = re.compile(r"[1-9][0-9]{0,2}(?P<separator>[^0-9])(?:[0-9]{2,3}(?P=separator))*[0-9]{3}(?:\.[0-9]+)?")
 _ZEROS = {"k": 3, "K": 3, "M": 6}
@@ -118,7 +118,7 @@ def _refuse_thousands(what: str, text: str) -> None:
 
 @functools.lru_cache  # a program may make a throttle for each call
 def _read_count_and_period(text: str) -> tuple[str, float]:
-    """Split "100/5m" into the count as it is written and the period's seconds. The count is empty for another form."""
+    """Split "100/5m" into the count's text and the period in seconds. The count is empty if the text is malformed."""
     if len(text) <= durations.DURATION_CHARS_MAX and (found := _RATE.fullmatch(text)):
         count, period = found.groups()
         if period[0].isalpha():

@@ -16,10 +16,10 @@ if TYPE_CHECKING:
     from .._base.expected import Expected
     from .._node.node import Node
 
-# An exit waits until the decider knows of it, so that the next caller in any worker finds the slot free and the failure
-# counted. After this time the news travels on without the caller.
+# Leaving a block waits until the decider (the member that runs the throttle) has the report. The next caller in any
+# worker then finds the slot free and the failure counted. After this timeout, the caller goes on without waiting.
 EXIT_MS_MAX = 100
-ABORT_S = 0.01  # for the upstream to notice an aborted request
+ABORT_S = 0.01  # the time that the upstream gets to notice an aborted request
 NEITHER, SUCCEEDED, FAILED = range(3)  # the engine's `enum throttle_outcome`
 
 B = TypeVar("B", bound="Block")
@@ -30,7 +30,7 @@ class Block(_native.Blocks):
 
     name: str
     _node: Node
-    _limits: dict[str, Any]  # those that are set, for the monitors
+    _limits: dict[str, Any]  # the limits that are set, for monitoring
     _expected: Expected
     _is_single_use = False
     _is_spent = False
@@ -105,7 +105,7 @@ class Block(_native.Blocks):
             if not is_own_cancellation(error):
                 return NEITHER
         elif self._expected.judge(error):
-            # After the refusal of an inner throttle, nobody has heard from the upstream.
+            # If an inner throttle has refused the call, the upstream's health is unknown.
             return NEITHER if isinstance(error, ThrottledError) else SUCCEEDED
         self._note_failure(_reports.label_of(error))
         return FAILED
@@ -121,7 +121,7 @@ class Block(_native.Blocks):
             await _waits.await_engine(self._node, None, EXIT_MS_MAX)
 
     async def _aexit_with_error(self, ticket: _native.Ticket, outcome: int) -> None:
-        """Give the slot back a moment later, because asyncio closes an aborted request's socket only in its next turn.
+        """Release the slot after a delay, because asyncio closes an aborted request's socket only in its next cycle.
 
         Otherwise another worker's request could reach the upstream first."""
         try:

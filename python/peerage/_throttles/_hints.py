@@ -1,4 +1,4 @@
-"""Logs, once each, why callers of a throttle are refused or repeated, and the way out."""
+"""Logs, once per cause, why a throttle refuses callers or makes them repeat work, and how to fix that."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 LONG_WAIT_S = 0.05
 LONG_BLOCK_S = 10
-LOAD_TIMEOUT_S = 10.0  # the default of that setting
+LOAD_TIMEOUT_S = 10.0  # the default of the setting `load_timeout`
 SEARCH_GAP_MS = 1000
 # The other workers are asked for their long blocks at growing intervals, so that a lasting overload costs little.
 INQUIRY_GAP_MS_MIN = 2000
@@ -32,7 +32,7 @@ log = logging.getLogger("peerage")
 
 @dataclasses.dataclass
 class _Search:
-    """When a node may next look for long blocks, and which places it has logged."""
+    """Holds when a node may next search for long-running blocks, and which source locations it has logged."""
 
     here_at_ms: int = 0
     elsewhere_at_ms: int = 0

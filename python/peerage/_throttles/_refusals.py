@@ -10,7 +10,7 @@ from .._native import wall_ms
 
 NO_ROOM = "at most 131,072 throttles can be in use at once, with 65,536 waiting callers"
 
-# The reason and its explanation, by the engine's `enum throttle_answer`.
+# Maps each value of the engine's `enum throttle_answer` to a reason and its explanation.
 _REASONS = {
     2: ("concurrency", "its concurrency limit is reached, and no slot became free in time"),
     3: ("rate", "its rate limit is reached"),
@@ -22,7 +22,7 @@ _REASONS = {
 
 
 def refusal(name: str, answer: int, retry_after_ms: int, limits: Container[str]) -> ThrottledError:
-    """Return the exception for a refusal. Its text has no time, so that the log can tell repeated ones."""
+    """Return the exception for a refusal. Its message contains no time, so that the log can recognize duplicates."""
     reason, explanation = _REASONS[answer]
     if reason == "rate" and "quota" in limits:  # the engine has one answer for both
         explanation = f"its quota is spent, or {explanation}" if "rate" in limits else "its quota is spent"

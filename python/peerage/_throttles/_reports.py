@@ -31,18 +31,18 @@ class RunningBlock(NamedTuple):
 
 @dataclasses.dataclass(slots=True)
 class History:
-    """What has last happened to one name in this process."""
+    """The latest events of one throttle name in this process."""
 
     limits: dict[str, Any]
     failure: Event | None = None
     refusal: Event | None = None
-    pause: Event | None = None  # the cause of the pause that ends last, and that end
-    pattern: str | None = None  # the pattern of the `throttle` dict that has given it its limits
-    holder: str | None = None  # the digest that its paused credentials have under all models
+    pause: Event | None = None  # the cause and the end time of the pause that ends last
+    pattern: str | None = None  # the pattern in the `throttle` dict from which the limits come
+    holder: str | None = None  # a digest of the paused credentials, which is the same for all models
 
 
-# The histories by name, with the most recently used one last. Those of models and users are kept apart, so that they
-# displace no declared throttle.
+# These map names to histories, in LRU order. Throttles of models and of users have a separate dict, so that they never
+# evict a declared throttle.
 _histories: OrderedDict[str, History] = OrderedDict()
 _histories_of_visitors: OrderedDict[str, History] = OrderedDict()
 
@@ -73,9 +73,9 @@ def _shown_name(name: str) -> str:
 
 
 def note_failure(native: _native.Node, name: str, limits: dict[str, Any], label: str) -> None:
-    """Note a failed block. While the breaker is open, only the failure of a trial replaces the one that has opened it.
+    """Record a failed block. While the breaker is open, only a failed trial replaces the failure that opened it.
 
-    Other blocks began before it opened, and mostly end soon after that."""
+    Any other failing block began before the breaker opened, and usually ends soon afterwards."""
     history = note_limits(name, limits)
     is_other = history.failure is not None and history.failure.text != label
     is_recent = history.failure is not None and _native.wall_ms() < history.failure.at_ms + STRAGGLERS_MS
@@ -88,9 +88,9 @@ def note_refusal(name: str, limits: dict[str, Any], reason: str) -> None:
 
 
 def note_pause(name: str, limits: dict[str, Any], pause_ms: int, cause: str) -> None:
-    """Note a call of `pause`, or with a negative time, one of `resume`.
+    """Record a call of `pause`, or a call of `resume` if `pause_ms` is negative.
 
-    The `cause` is the place of the user's call, or the name of what an upstream has sent."""
+    The `cause` is the source location of the user's call, or the upstream's header or status."""
     history = note_limits(name, limits)
     until_ms = _native.wall_ms() + pause_ms
     if pause_ms < 0:
@@ -100,15 +100,15 @@ def note_pause(name: str, limits: dict[str, Any], pause_ms: int, cause: str) -> 
 
 
 def label_of(error: BaseException) -> str:
-    """Return the name of an exception's class. Its text may hold secrets."""
+    """Return the name of an exception's class. The message is left out, because it may contain secrets."""
     kind = type(error)
     return kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"
 
 
 def engine_rows(native: _native.Node) -> list[dict[str, Any]]:
-    """Return the engine's figures for the names that were used last.
+    """Return the engine's statistics for the most recently used names.
 
-    A shielded client keeps an upstream's pause in a throttle `#others`. That is shown as the declared one's."""
+    A shielded client keeps an upstream's pause in a throttle `#others`, whose row is merged into the declared one's."""
     found = {row["name"]: row for row in _native.throttle_rows(native)}
     for name in [name for name in found if name != _shown_name(name)]:
         others = found.pop(name)
@@ -121,7 +121,7 @@ def engine_rows(native: _native.Node) -> list[dict[str, Any]]:
 
 
 def engine_row(native: _native.Node, name: str) -> dict[str, Any]:
-    """Return the engine's figures for one name, or none unless it is among those that were used last."""
+    """Return the engine's statistics for one name, or an empty dict if the name was not used recently."""
     for row in engine_rows(native):
         if row["name"] == name:
             return row

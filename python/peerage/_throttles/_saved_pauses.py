@@ -1,13 +1,13 @@
 """Saves each pause and resume in a set value before its call returns, and restores them in a new process.
 
-The names are spread over 256 values, the *shards*. So a pause rewrites only a few others, and a new process reads all
-with one request. A small *index* says which shards are in use, so that it mostly reads none. docs/dev/PROTOCOL.md has
-the bytes.
+The throttle names are spread over 256 values, the *shards*. So saving a pause rewrites only a few other pauses, and a
+new process reads all shards with one request. A small *index* lists the shards in use, so that a new process usually
+reads none. docs/dev/PROTOCOL.md describes the format.
 
-An atomic write would wait for a stalled owner, so these are plain sets, and one may replace another that it has not
-seen. But every member hears of a pause before that is saved. So a writer whose engine has heard news writes again.
+An atomic write would wait for a stalled owner, so we use plain sets, and one writer may overwrite another's value. But
+every member learns of a pause before it is saved. So a writer writes again if its engine has learned of a change.
 
-The steps are coroutines, which suspend only with `is_async`. So one text serves threads and event loops.
+The steps are coroutines that suspend only if `is_async` is true, so the same code serves threads and event loops.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ from .._node.processes._state import saved_throttles
 from .._node.processes._state.saved_throttles import PAUSE_INDEX_KEY, PAUSE_KEYS
 from .._node.writes import SET, HastyChange, Item, Place
 
-WRITES_MAX = 4  # of one call; those who keep pausing write too
-SPARE_MS = 3_600_000  # the index outlives the last pause by so much, so that few pauses must prolong it
-LISTED_SHARDS_MAX = 8  # a fuller index stands for all shards, so that it is written no more
+WRITES_MAX = 4  # the limit for one call; callers that keep pausing write the value too
+SPARE_MS = 3_600_000  # the index outlives the last pause by this time, so that few pauses must extend it
+LISTED_SHARDS_MAX = 8  # an index with more shards stands for all shards, so that new shards need no write
 ALL_SHARDS = frozenset(range(len(PAUSE_KEYS)))
 
-EXPIRY = struct.Struct(">Q")  # the wall clock in ms, before the index's shards
+EXPIRY = struct.Struct(">Q")  # the index's expiry in wall-clock ms, which precedes its shard numbers
 REQUEST = Request(
     b"", b"", b"", ttl_ms=0, stale_ms=0, load_timeout_ms=0, timeout_ms=1000, flags=_native.NO_WAIT, reading=0, trace=b""
 )
@@ -50,7 +50,7 @@ class Index(NamedTuple):
         return cls(EXPIRY.unpack_from(value)[0], ALL_SHARDS if len(listed) > LISTED_SHARDS_MAX else frozenset(listed))
 
     def covering(self, shards: bytes, until_ms: int) -> Index:
-        """Return an index that also has these shards until that time. It equals this one if nothing is missing."""
+        """Return an index that also lists `shards` until `until_ms`. It equals this index if nothing was missing."""
         expires_ms = self.expires_ms if self.expires_ms >= until_ms else until_ms + SPARE_MS
         if self.shards is ALL_SHARDS or len(listed := self.shards.union(shards)) > LISTED_SHARDS_MAX:
             listed = ALL_SHARDS
@@ -125,7 +125,7 @@ async def _write(node: Node, key: bytes, item: Item, is_async: bool) -> None:
 
 
 async def _read(node: Node, keys: list[bytes], is_async: bool) -> dict[bytes, Any]:
-    """Return the values that exist. Ask each owner once, and then for each key that its owner is not sure of."""
+    """Return the values that exist. Send one batch to each owner, then look up singly the keys that it is unsure of."""
     places = list(map(_place, keys))
     if not is_async:
         return node.ready().ask_many(keys, places, REQUEST)

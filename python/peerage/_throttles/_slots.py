@@ -5,7 +5,7 @@
     slot.settle(120)
     slot.leave(SUCCEEDED)
 
-The throttle's `expected` does not apply. A slot that is dropped goes back when it is freed, at its last cost, and
+The throttle's `expected` does not apply. A slot that is garbage-collected is released at its last cost, and
 counts neither as a success nor as a failure. A slot without any limit usually sends no message, so other workers'
 callers of the same name don't count it.
 """
@@ -39,7 +39,7 @@ class Slot:
         self._tickets = [ticket]  # a list, so that of several threads only one can pop the ticket
 
     def settle(self, cost: int) -> None:
-        """Say what the block has really cost, as a whole number from 0 to 10**9. Its end books the last value.
+        """Set the block's real cost, a whole number from 0 to 10**9. The last value is charged when the block ends.
 
         This never waits. It does nothing once the block has ended, or if the throttle has no quota."""
         cost = _arguments.cost(cost)
@@ -54,7 +54,7 @@ class Slot:
             self._block._after_exit()
 
     async def aleave(self, outcome: int, label: str = "", *, is_aborted: bool = False) -> None:
-        """End the block from an event loop. If the request `is_aborted`, its socket closes before the slot is free."""
+        """End the block from an event loop. If `is_aborted`, let the request's socket close before freeing the slot."""
         ticket = self._take_ticket(outcome, label)
         if ticket is None:
             return
@@ -92,7 +92,7 @@ def enter(
 ) -> Slot:
     """Wait for the caller's turn, or raise ThrottledError. A `cost` is as for `Throttle.turn`, so it needs a quota.
 
-    `wait_s` replaces the throttle's `wait`. Unless the caller `has_breaker`, it passes an open circuit breaker."""
+    `wait_s` replaces the throttle's `wait`. If `has_breaker` is false, an open circuit breaker is ignored."""
     terms = _terms_of(throttle, cost, wait_s)
     if not _waits.is_prepared(throttle._node):
         _waits.prepare(throttle._node)

@@ -1,4 +1,4 @@
-"""The public class of a throttle."""
+"""Defines `Throttle`, the public class."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from ._turn import Turn
 
 RESUME = -1
 PLAIN_COST = 1
-NONE_EXPECTED = Expected.of(())  # it is made once, since a program may make a throttle for each call
+NONE_EXPECTED = Expected.of(())  # shared, because a program may create a throttle for each call
 UNUSED = {"running": 0, "waiting": 0, "entered": 0, "refused": 0, "paused_seconds": 0.0, "breaker_open": False}
 
 
@@ -75,7 +75,7 @@ class Throttle(Block):
             "failures": failures,
         }
         self._limits = {limit: value for limit, value in limits.items() if value}
-        if self._limits:  # shielded clients make one without limits for each user
+        if self._limits:  # shielded clients create a throttle without limits for each user
             _reports.note_limits(name, self._limits)
         if quota is not None:
             saved_throttles.note_quota()
@@ -134,9 +134,9 @@ class Throttle(Block):
         await self._change_pause(_retry_after.pause_ms(self.name, duration, self._rest_ms), cause, is_async)
 
     async def _resume(self, *, is_async: bool) -> None:
-        """Resume this name, and then those that shielded clients derive from it.
+        """Resume this throttle, and then the throttles that shielded clients derive from it.
 
-        A guest knows all pauses only once the decider has answered it, so this name comes first."""
+        This throttle is first, because a guest (client-only member) knows all pauses only after the decider replies."""
         await self._change_pause(RESUME, "", is_async)
         prefixes = throttle_names.prefixes_below(self.name)
         if shards := {shard for prefix in prefixes for shard in _native.resume_prefix(self._node.native, prefix)}:

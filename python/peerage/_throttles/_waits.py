@@ -1,7 +1,7 @@
 """Starts the node for a throttle, and waits for the engine: in a thread, a greenlet or a task.
 
-No failure of peerage may raise from a throttle. A node that can't start decides alone. A node that is closed, or has no
-descriptor left, can't wake a caller, who then looks at its ticket again after a short sleep.
+A throttle never raises because peerage itself fails. A node that can't start enforces the limits locally. A node that
+is closed, or out of file descriptors, can't wake a caller, so the caller polls its ticket after a short sleep.
 """
 
 from __future__ import annotations
@@ -40,14 +40,14 @@ async def aprepare(node: Node, *, is_async: bool = True) -> None:
             await _saved_pauses.arestore(node, is_async=is_async)
     except expected(_native.Error, OSError) as error:
         if not node.is_running and not isinstance(error, _native.ClosedError):
-            node.check_settings()  # a refusal is no failure to work around
+            node.check_settings()  # invalid settings must raise, and are not worked around
             warn_once(f"Throttles count for this process alone, because the peer layer can't start: {error}")
     if node.is_running:
         node.throttles_life = node.life
 
 
 def wait(node: Node, ticket: _native.Ticket | None, timeout_ms: int = 0) -> None:
-    """Wait until the ticket may have a verdict, or without a ticket, until the decider has this node's news."""
+    """Wait until the ticket may have a verdict. Without a ticket, wait until the decider has this node's updates."""
     try:
         engine = node.ready() if node.in_greenlets and node.is_running else node.native
         if isinstance(engine, greenlets.HubNode):
