@@ -1,10 +1,10 @@
 """Migrates the entries of 0.13.0, whose keys have format 2 and whose values have format 1.
 
-A key is a digest, so only a request can find its entry. The caller who would fetch a missing entry first looks for the
-former one, if 0.13.0 has made its path's generation. That key has `ttl` and `stale`, so the options must be the same.
+A key is a digest, so only a request can find its entry. If 0.13.0 created the path's generation, a caller looks for the
+old entry before it fetches. The old key includes `ttl` and `stale`, so those options must be unchanged.
 
-An invalidation can miss such a generation, because it is neither listed nor tagged. It then ends the adoption for its
-whole origin (http/_paths/directory.py).
+An invalidation can miss such a generation, because the generation is neither listed nor tagged. An invalidation that
+may have missed one therefore ends the migration for its whole origin (http/_paths/directory.py).
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _KEYED_THEN = "x-stripe-client-user-agent"
 
 
 async def find(store: Store, call: Call, generation: bytes) -> Hit | None:
-    """Return the entry that 0.13.0 has stored for a read in a generation of its own, converted, or None."""
+    """Return the converted entry that 0.13.0 has stored for this read in one of its generations, or None."""
     hit = await store.find_former(_digest_of(store, call) + generation, call)
     if hit is None or type(hit.value) is not tuple or hit.value[:1] != (ENTRY_FORMAT,):
         return None
@@ -54,7 +54,7 @@ def _digest_of(store: Store, call: Call) -> bytes:
 
 
 def _converted(hit: Hit, call: Call) -> Hit:
-    """Return the entry in format 2 without terms, so that the exchange judges it under its own."""
+    """Return the entry in format 2 without stored terms, so that the exchange applies its own `ttl` and `stale`."""
     _, token, status, reason, version, headers, body, first_age_s, _, _, _, stored_s = hit.value
     left_s = (hit.ttl_ms or 0) / 1000
     resident_s = max(hit.age_ms / 1000, stored_s - left_s)

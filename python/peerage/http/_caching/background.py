@@ -40,7 +40,7 @@ def has_room_for(key: bytes) -> bool:
 
 
 def start_task(key: bytes, job: Job, owners: tuple[object, ...]) -> None:
-    """Start a job in the caller's context. Closing one of its `owners` waits for it."""
+    """Start a job as a task in the caller's context. Closing any of the `owners` waits for the job."""
     task = asyncio.get_running_loop().create_task(job())
     _running[key] = _Running(task, owners)
     task.add_done_callback(lambda _: _running.pop(key, None))
@@ -60,7 +60,7 @@ def start_thread(key: bytes, job: Job, owners: tuple[object, ...]) -> None:
         finally:
             end()
 
-    # A daemon, because a request without a timeout must not keep the process from ending.
+    # The thread is a daemon, because a request without a timeout must not keep the process from exiting.
     thread = threading.Thread(target=contextvars.copy_context().run, args=(run,), name="peerage-http", daemon=True)
     if _running.setdefault(key, _Running(done, owners)).end is done:
         try:
@@ -70,7 +70,7 @@ def start_thread(key: bytes, job: Job, owners: tuple[object, ...]) -> None:
 
 
 def wait_for(owner: object) -> None:
-    """Wait until the threads that run now for a pool or client have ended."""
+    """Wait until the running revalidation threads of a pool or client have ended."""
     for end in _ends_of(owner):
         if isinstance(end, threading.Event):
             end.wait()

@@ -1,8 +1,8 @@
 """Waits for another caller's slow fetch of the same response. native/core/http/waits.h has the times.
 
-A waiter's read timeout must behave as it would on its own connection. So a fetch that has taken 0.1 s refreshes its
-note of progress at most ten times a second, and a waiter whose time is over waits on until that note is as old as its
-timeout. A relief sends nothing while the note is recent.
+A waiter's read timeout must behave as it would on its own connection. So after 0.1 s, a fetch publishes a progress
+record, at most ten times a second. A waiter whose timeout has passed keeps waiting until that record is as old as the
+timeout. A *relief* (a waiter chosen to repeat a late fetch) sends nothing while the record is recent.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from .._sending.fetch import Fetch
 from .store import Store
 
 PROGRESS_EVERY_S = 0.1
-GIVE_WAY_S = 0.05  # the longest that a waiter lets those with more time left ask first
+GIVE_WAY_S = 0.05  # the longest backoff, which lets waiters with more time left ask first
 ORIGINS_REMEMBERED = 1024
 
-slowest_s: dict[str, float] = BoundedDict(ORIGINS_REMEMBERED)  # of the fetches that have succeeded, by origin
+slowest_s: dict[str, float] = BoundedDict(ORIGINS_REMEMBERED)  # the slowest successful fetch of each origin
 
 
 class Waiter(Fetch):
@@ -35,7 +35,7 @@ class Waiter(Fetch):
         """Go on waiting for a fetch after a first timeout, and return what `Results.load` does."""
         call = self.call
         while True:
-            # The time may have gone to a silent worker, and not to a fetch. That must fail no request.
+            # An unresponsive worker, rather than a fetch, may have caused the timeout. That must not fail the request.
             try:
                 answer = await self.store.load(changed(question, call.fleet_s, SKIP_LOADS))
             except expected(LoadTimeout):
@@ -54,9 +54,9 @@ class Waiter(Fetch):
         raise LoadTimeout
 
     async def await_late_fetch(self, old_token: bytes) -> Hit | None:
-        """Return the entry of the late fetch that this caller is to repeat, or None once that fetch is silent.
+        """Wait for the late fetch that this caller is to repeat. Return its entry, or None once the fetch stalls.
 
-        A long download gets several reliefs. If it then stalls, only one of them sends."""
+        Several waiters may be chosen to repeat a long download. If it then stalls, only one of them sends a request."""
         call = self.call
         while (hit := await self.store.find(call.key, call, old_token)) is None or _has_token(hit, old_token):
             silence_s = await self.store.silence_s(call)
@@ -93,5 +93,5 @@ class Waiter(Fetch):
 
 
 def _has_token(hit: Hit, token: bytes) -> bool:
-    """Return whether an entry has a token. The engine can't refuse one from Redis or in pieces."""
+    """Return whether an entry has this token. The engine can't filter by token in Redis or in a chunked value."""
     return type(hit.value) is tuple and hit.value[-1:] == (token,)

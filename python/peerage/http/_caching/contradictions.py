@@ -1,7 +1,7 @@
 """Invalidates a path when the answer to a read shows that its stored responses are outdated.
 
-native/core/http/versions.c says which answers may. A range has another key than the HEAD that it contradicts, so each
-stored ETag is also noted under its URL (native/binding/http_loads.c).
+native/core/http/versions.c decides which responses can show that. A range request has a different key from the HEAD
+that it contradicts, so each stored ETag is also recorded under its URL (native/binding/http_loads.c).
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ between_tests.resets.append(forget_served_heads)
 
 
 async def heed(etag: bytes, store: Store, call: Call) -> None:
-    """Invalidate the path of a read whose range has another ETag than what is stored. A 412 passes none."""
+    """Invalidate a read's path if `etag` differs from the stored ETag. After a 412, `etag` is empty: always do so."""
     if not etag or await _has_other_etag(etag, store, call):
         own = {target_of(call.url)}
         await invalidate_for(call, Paths(own, s3_addresses.other_addresses(call, own, with_bucket=False)))

@@ -1,7 +1,7 @@
-"""Remembers the inflated bodies of popular gzip responses, for callers whose library would inflate all of it anyway.
+"""Caches the decompressed bodies of popular gzip responses, for callers whose library would decompress them anyway.
 
-Inflating is most of such a hit's time. A body is known by its compressed bytes, so it is remembered once for all its
-entries, and outlasts their revalidations. The bodies take at most an eighth of the cache's size in each process.
+Decompression takes most of such a hit's time. The compressed bytes identify a body, so all entries with that body share
+one copy, which survives revalidation. The bodies take at most an eighth of the cache's size in each process.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class _Body(NamedTuple):
     inflated: bytes | None  # None: it can't be inflated here, so the library must deal with it
 
 
-_bodies: collections.OrderedDict[bytes, _Body] = collections.OrderedDict()  # by their trailers, which spares a hash
+_bodies: collections.OrderedDict[bytes, _Body] = collections.OrderedDict()  # keyed by gzip trailer, to avoid hashing
 between_tests.resets.append(_bodies.clear)
 
 

@@ -28,7 +28,7 @@ _RETURNED_EARLY = "A write has returned before all workers had its invalidation,
 
 
 def paths_of_write(call: Call, *, has_succeeded: bool) -> Paths:
-    """A failed write spares the paths above it, because their stale lists may have to hide an outage."""
+    """Return the paths to invalidate. A failed write keeps its parent paths, whose stale lists may hide an outage."""
     named = written_targets(call.url, call.response_headers)
     if "?" in call.url:
         named |= listed_targets(call.url, call.body) | s3_addresses.renamed_targets(call)
@@ -41,7 +41,7 @@ async def invalidate_for(call: Call, paths: Paths) -> None:
 
 
 async def invalidate(fleets: Fleets, paths: Paths, wait_s: float | None, *, is_async: bool) -> None:
-    """Invalidate paths in each fleet. That goes on if an async caller is cancelled, or leaves after `wait_s`."""
+    """Invalidate paths in each fleet. The work continues if an async caller is cancelled or gives up after `wait_s`."""
     if not await waits.tell(_invalidate_all(fleets, paths, is_async=is_async), wait_s, is_async=is_async):
         warn_once(_RETURNED_EARLY)
 
@@ -50,13 +50,13 @@ def delete_places(node: Node, places: list[Place], call: Call) -> bool | Corouti
     """Delete the generations that the driver has named. Return False if the node must start or catch up first."""
     if not is_ready(node):
         return False
-    batch: tuple[Any, ...] = places, [], True, True  # quiet and hasty
+    batch: tuple[Any, ...] = places, [], True, True  # the two flags are `quiet` and `hasty` (see HastyChange)
     try:
         if call.is_async:
             client = node.loops.client(asyncio.get_running_loop())
             confirmation: Any = _Confirmation(node)
             client.change_many(batch, confirmation)
-            contextvars.Context().run(client.run)  # on one host without a journal, that spares a turn of the loop
+            contextvars.Context().run(client.run)  # on one host without a journal, this saves a loop iteration
             return confirmation.done() or confirmation.wait(waits.news_s(call))
         node.ready().change_many(*batch)
         node.note_write()
@@ -66,7 +66,7 @@ def delete_places(node: Node, places: list[Place], call: Call) -> bool | Corouti
 
 
 class _Confirmation:
-    """Takes the engine's answer as a future would, but outlasts the cancellation of its caller."""
+    """Receives the engine's reply like a future, but survives the cancellation of its caller."""
 
     _is_done = False
     _waiter: asyncio.Future[None] | None = None

@@ -16,10 +16,10 @@ from .._model import cookies
 from .._options.options import Options
 
 LIFELESS_MIN = 5  # this many responses without a lifetime, and none with one, get a line in the log
-UNFITTED_MIN = 20  # so do this many unstored responses, if no pattern of `ttl` has ever matched
-PASSED_MIN = 20  # so do this many reads that their caller keeps from the cache, unless there are more hits
-COOKIES_MIN = 20  # so do this many responses that a cookie keeps from the cache
-VALUES_MIN = 20  # so do this many values of one header in the misses of one URL
+UNFITTED_MIN = 20  # the same threshold for unstored responses, if no pattern of `ttl` has ever matched
+PASSED_MIN = 20  # the same for reads whose caller bypasses the cache, unless there are more hits
+COOKIES_MIN = 20  # the same for responses that are not stored because they set a cookie
+VALUES_MIN = 20  # the same for distinct values of one header among the misses of one URL
 URLS_MAX = 32  # the most URLs of one origin whose misses are compared
 HEADERS_MAX = 64  # the most headers of one URL that are compared
 
@@ -32,16 +32,16 @@ class Hints:
         self.name = usage.function
         self._unfitted = 0
         self._with_cookies = 0
-        self._values_by_url: dict[int, dict[bytes, set[int]]] = BoundedDict(URLS_MAX)  # all as hashes
+        self._values_by_url: dict[int, dict[bytes, set[int]]] = BoundedDict(URLS_MAX)  # URLs and values are hashes
 
     def note_passed(self, reason: str) -> None:
-        """Note that callers have kept a further PASSED_MIN reads from the cache, perhaps without their knowledge."""
+        """Record that PASSED_MIN more reads have bypassed the cache, which their callers may not intend."""
         if self.name != OTHER_ORIGINS:
             advice = origins.UNCACHED[reason].replace("`", "").removesuffix(".")
             self.usage.report(f"Requests to {self.name} get no hits, because they {advice}")
 
     def note_unstored(self, why: str, options: Options, headers: Headers) -> None:
-        """Note a further LIFELESS_MIN responses that are not stored for one reason."""
+        """Record that LIFELESS_MIN more responses were not stored, all for the reason `why`."""
         if self.name == OTHER_ORIGINS:
             return
         patterns = options.patterns

@@ -68,14 +68,14 @@ class Origin(Counts):
             span.__exit__(error and type(error), error, error and error.__traceback__)
 
     def follow(self, sending: Sending, call: Call) -> None:
-        """Watch the flowing body of a counted fetch, which may yet stall or break off."""
+        """Watch the streaming body of a counted fetch, which may still stall or break off."""
         if call.incoming.is_followed or call.can_flow:
             sending.follow()
             call.incoming.watcher = watcher = _Flow(self.usage, sending, call)
             call.incoming.on_end(watcher.end)
 
     def note_hidden_failure(self, key: bytes, age_s: float, failure: str) -> None:
-        """Note that a caller gets a stale response, because a fetch has failed in this way."""
+        """Record that a caller gets a stale response, because a fetch has failed with `failure`."""
         self.usage.note_stale(key, age_s, 0)
         now = time.monotonic()
         if now >= self._stale_logged_at + STALE_LOG_EVERY_S:
@@ -84,7 +84,7 @@ class Origin(Counts):
 
 
 class _Flow(Watcher):
-    """Tells a fetch what happens to its body, and the body's earlier watcher too."""
+    """Forwards the events of a streaming body to its fetch, and to the body's previous watcher."""
 
     def __init__(self, usage: Traffic, sending: Sending, call: Call) -> None:
         self._usage = usage
@@ -109,7 +109,7 @@ class _Flow(Watcher):
 
 
 def origin_named(node: Node, names: Names, name: str) -> Origin:
-    """Return the counts of an origin. Beyond ORIGINS_MAX, it shares those of its wildcard, or of all others."""
+    """Return an origin's counts. Origins beyond ORIGINS_MAX share the counts of their wildcard, or OTHER_ORIGINS."""
     known = _of_nodes.setdefault(node, {})
     if (names.prefix, name) not in known and len(known) >= ORIGINS_MAX:
         name = upstreams.naming(name, upstreams.named) or OTHER_ORIGINS

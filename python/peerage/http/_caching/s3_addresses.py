@@ -1,6 +1,6 @@
 """Finds the other addresses of an object in S3, whose bucket may stand in the host or in the path.
 
-Only a host of AWS shows which of the two a request uses. For any other, both are assumed.
+Only an AWS hostname shows which of the two styles a request uses. For any other host, both styles are assumed.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ _ADDRESS = re.compile(r"(?:[\d.]+|\[.*\])(?::\d+)?")
 
 class _Bucket(NamedTuple):
     name: str
-    start: str  # what stands before its keys in the request's path
+    start: str  # the prefix of the object keys in the request's path
     endpoint: str  # the origin without the bucket
 
 
 def other_addresses(call: Call, targets: Iterable[Target], *, with_bucket: bool) -> set[Target]:
-    """Return all addresses of the objects at these targets of a call, and perhaps those of their bucket's listing."""
+    """Return all addresses of the objects at these targets. `with_bucket` adds those of the bucket's listing."""
     own = target_of(call.url)
     signed = _SIGNED.search(value_of(call.headers, b"authorization").decode("latin-1")) or _SIGNED.search(call.url)
     of_aws = _OF_AWS.fullmatch(own.origin.partition("://")[2])
@@ -50,7 +50,7 @@ def other_addresses(call: Call, targets: Iterable[Target], *, with_bucket: bool)
 
 
 def renamed_targets(call: Call) -> set[Target]:
-    """Return the paths that the source of a RenameObject may mean. It may begin with its bucket, as the path may."""
+    """Return the possible paths of a RenameObject's source. Both the source and the URL may begin with the bucket."""
     source = unquote(value_of(call.headers, b"x-amz-rename-source").decode("utf-8", "replace")).removeprefix("/")
     if not source:
         return set()
@@ -73,7 +73,7 @@ def _buckets_of(own: Target, of_aws: re.Match[str] | None) -> list[_Bucket]:
 
 
 def _addresses_of(bucket: str, endpoint: str) -> list[Target]:
-    """Return the origins that may have a bucket at an endpoint, each with what stands before its keys."""
+    """Return the origins that may serve a bucket at an endpoint, each with the path prefix of the object keys."""
     scheme, _, host = endpoint.partition("://")
     if host.startswith(f"{bucket}."):
         return [Target(endpoint, "/"), Target(endpoint, f"/{bucket}/")]

@@ -1,4 +1,4 @@
-"""Passes a failed fetch on to those who wait for it, as plain values. Nothing of it is stored."""
+"""Passes the failure of a fetch to the callers that wait for it, as plain values. The failure is never cached."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from .._sending.fetch import Fetch
 from .._sending.refusals import refusal_of
 from .._sending.waits import QUEUE_SHARE
 
-SHARED_BYTES_MAX = 40_000  # an exception crosses with at most 64 KiB, which includes its traceback
-HEADER_BYTES = 16  # what packing adds to each header
+SHARED_BYTES_MAX = 40_000  # an exception travels between workers in at most 64 KiB, including its traceback
+HEADER_BYTES = 16  # the serialization overhead of each header
 
 
 class FetchError(Exception):
-    """Ends the load of a failed fetch. The engine then lets one waiter try, and gives a second failure to all."""
+    """Ends the load of a failed fetch. The engine lets one waiter retry, and passes a second failure to all waiters."""
 
     def __init__(self, failure: Failure) -> None:
         super().__init__()
@@ -30,14 +30,14 @@ class FetchError(Exception):
 class Failure(NamedTuple):
     """A failed fetch as its waiters see it: a refusal, a response, a transport error, or a response that broke off.
 
-    With none of them, the failure concerns only the caller that has fetched.
+    If the failure is none of these, it concerns only the caller that has fetched.
     """
 
     name: str = ""  # for the log; for an error, the name of its class in the library
     reply: Reply | None = None
     throttle: str = ""  # the name of the throttle that has refused the request
     reason: str = ""  # the reason of that refusal
-    # The timeout of the request that has got the error, or has left the queue because of it.
+    # This is the read timeout of the request that got the error, or that left the queue because of this timeout.
     read_timeout_s: float | None = None
     text: str = SHARED_ERROR  # the text of that error; the library's own text may have a URL or a header
 
@@ -57,7 +57,7 @@ class Failure(NamedTuple):
 
 
 def failure_of(fetch: Fetch, reply: Reply | None, *, is_shareable: bool) -> Failure:
-    """Return what the waiters learn of a failed fetch. Unless it `is_shareable`, they learn only of a refusal."""
+    """Return what the waiters learn of a failed fetch. If `is_shareable` is false, they learn only of a refusal."""
     name = fetch.failure_name()
     if fetch.refusal is not None:
         refusal = refusal_of(fetch.refusal, fetch.call)

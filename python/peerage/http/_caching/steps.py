@@ -1,7 +1,7 @@
 """The steps of an exchange that the driver leaves to Python (native/binding/http_driver.h).
 
-An ordinary request has none. `Limits` has those that concern the throttles, `Fetch` the upstream, `Waiter` other
-callers' fetches, and `Steps` the rest.
+An ordinary request needs none of these steps. `Limits` has the steps for throttles, `Fetch` those for the upstream,
+`Waiter` those that wait for other callers' fetches, and `Steps` the rest.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from .shared_failures import Failure, FetchError, failure_of
 
 
 class Steps(Waiter):
-    _failure = Failure()  # that of another caller's fetch
+    _failure = Failure()  # the failure of another caller's fetch
 
     # Lookups.
 
@@ -33,7 +33,7 @@ class Steps(Waiter):
         return bool(await self.store.read_list(self.call))
 
     async def find_own_generations(self) -> tuple[bytes, bytes]:
-        """Return those that 0.14.0 has made in a named cache, joined, and the first of them."""
+        """Return the generations that 0.14.0 has created in a named cache: all concatenated, and the first one."""
         values = await self.store.own_generations(self.call)
         return b"".join(values), b"".join(values[:1])
 

@@ -1,4 +1,4 @@
-"""The responses in one cache, as far as the driver leaves them to Python. docs/dev/HTTP.md lists the keys."""
+"""The operations on cached responses that the C driver delegates to Python. docs/dev/HTTP.md lists the keys."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from .._paths.results import Results
 from .._sending import waits
 from . import invalidation
 
-STORED_S_MAX = 30 * 86400  # as for an entry
-GENERATION_FORMAT = b".2"  # ends a generation that has tags. Those of 0.13.0 have none
+STORED_S_MAX = 30 * 86400  # the same limit as for an entry
+GENERATION_FORMAT = b".2"  # the suffix of a generation that has tags; generations of 0.13.0 have no tags
 _START_OF_GENERATIONS = directory.start_of_keys(directory.DEFAULT)
 
 _stores: weakref.WeakSet[Store] = weakref.WeakSet()
@@ -35,9 +35,9 @@ class Layout(NamedTuple):
     native: _native.Node
     names: Names
     lists: dict[bytes, directory.Seen]
-    start: bytes  # of its keys
+    start: bytes  # the prefix of the cache's keys
     start_of_generations: bytes
-    start_of_own: bytes  # where 0.14.0 has the generations of this cache
+    start_of_own: bytes  # the key prefix under which 0.14.0 keeps this cache's generations
     reading: int
     asked_ttl_ms: int
     small_bytes_max: int
@@ -68,18 +68,18 @@ class Store(Results):
     def depend_on_paths(self, call: Call) -> None:
         """Let an invalidation of a read also invalidate the result of the caller's cached function."""
         tags = generations.tags_of(self.node, call.origin, call.path)
-        for key in self.generation_keys(call):  # clearing a named cache reaches only its own
+        for key in self.generation_keys(call):  # clearing a named cache deletes only that cache's generations
             self.depend_on(key, tags)
 
     async def own_generations(self, call: Call) -> list[bytes]:
-        """Return the generations that 0.14.0 has made in this named cache, if it has all, and writes reach them."""
+        """Return this named cache's generations from 0.14.0, if none is missing and writes still invalidate them."""
         with waits.counted(call):
             if self.cache_name == directory.DEFAULT or self.cache_name not in await self.read_list(call):
                 return []
         values = []
         for origin, path in call.targets:
             value = await self.find_text(target_key(self._start_of_own, (origin, path)), call)
-            if value and not value.endswith(GENERATION_FORMAT):  # that of 0.13.0 has a supplement
+            if value and not value.endswith(GENERATION_FORMAT):  # a 0.13.0 generation has a second part
                 value += await self.find_text(target_key(self._start_of_own, (origin, value.hex())), call)
             values.append(value)
         return values if all(value.endswith(GENERATION_FORMAT) for value in values) else []
@@ -90,7 +90,7 @@ class Store(Results):
         return await self.find_text(target_key(start, call.targets[0]), call)
 
     async def read_list(self, call: Call) -> directory.Words:
-        """Return the list of a call's origin, or no words if that takes too long."""
+        """Return the list of a call's origin (see directory.py), or an empty dict if reading it takes too long."""
         wait_s = min(call.fleet_s or math.inf, waits.healthy_s(self.node))
         with ignoring(Error):
             return await directory.read(TimedCaller(self.node, wait_s, is_async=call.is_async), call.origin)
@@ -99,7 +99,7 @@ class Store(Results):
     # Entries.
 
     async def find(self, key: bytes, call: Call, refused_token: bytes = b"") -> Hit | None:
-        """Return the entry that any worker has, unless it has this token. It waits for nobody's fetch."""
+        """Return the entry from any worker, unless it has `refused_token`. Never wait for another caller's fetch."""
         with waits.counted(call):
             return await self.find_anywhere(key, call.fleet_s, refused_token)
 
@@ -117,13 +117,13 @@ class Store(Results):
         return self._key_beside(b"s", key) + token.hex().encode()
 
     def _key_beside(self, kind: bytes, key: bytes) -> bytes:
-        """Return a key that belongs to an entry's, and of whose value no worker keeps a copy."""
+        """Return an auxiliary key for an entry's key. No worker keeps a copy of the auxiliary key's value."""
         return b"(%s%s%s" % (self._start.removeprefix(b"("), kind, key.removeprefix(self._start))
 
     # Progress.
 
     async def note_progress(self, call: Call) -> None:
-        """Tell those who wait for the fetch of an entry that it has just received something."""
+        """Tell the callers that wait for an entry that its fetch has just received bytes."""
         with ignoring(Error):
             ttl_s = min(call.fetch_s, STORED_S_MAX)
             await self.add(self._key_beside(b"p", call.key), True, ttl_s, waits.LOOKUP_S_MIN, FRESH)
@@ -134,7 +134,7 @@ class Store(Results):
         return math.inf if hit is None else hit.age_ms / 1000
 
     async def take_repeat(self, call: Call) -> bool:
-        """Return whether this caller may repeat a fetch that has fallen silent. No other then may for a while."""
+        """Return whether this caller may repeat a stalled fetch. If so, no other caller may do that for a while."""
         with ignoring(Error):
             return await self.add(
                 self._key_beside(b"p", call.key) + b"r", True, call.hang_s, waits.healthy_s(self.node)

@@ -1,7 +1,7 @@
 """Keeps the responses that were stored before the option `failed` was added, if its function accepts them.
 
-That option is part of the key, so a miss also looks under the key without it. A note lets each such entry be taken only
-once. Otherwise it would come back after a newer answer, such as a 403, has ended it.
+That option is part of the key, so a miss also looks up the key without the option. A marker ensures that each such
+entry is taken over only once. Otherwise the entry would return after a newer response, such as a 403, has ended it.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from .store import Store
 
 
 async def take(store: Store, call: Call) -> Hit | None:
-    """Return the entry that a read had without `failed`, or None. The caller must have the load of the read's key."""
+    """Return the entry stored for this read without `failed`, or None. The caller must hold the key's fill lease."""
     failed = call.front.options.failed
     if failed is None:
         return None
