@@ -1,7 +1,7 @@
 """Makes the calls of `upstream` that the file stands for, in each new process.
 
-Only the check at the program's start refuses a wrong file. Later, a process logs the mistake, and uses the text that
-has passed that check.
+Only the check at the program's start rejects an invalid file. A process that later finds the file invalid logs the
+error, and uses the text that passed that check.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ log = logging.getLogger("peerage")
 
 def check(path: str) -> str:
     """Return the text of a valid file, or raise an error with the whole message. The process must end afterwards."""
-    logging.disable()  # the program's own process gives any warning again
-    get_peers()  # a wrong setting is no mistake of the file
+    logging.disable()  # the program's own process logs any warning again
+    get_peers()  # an invalid setting must not be reported as an error in the file
     try:
         text = tables.read(path)
         File(path, text).apply(text)
@@ -48,7 +48,7 @@ def load(path: str | None, first_text: str) -> None:
 
 
 class File:
-    """Holds the upstreams that the file has named in this process. Unless it `is_lazy`, it loads their functions."""
+    """Holds the upstreams that the file has named in this process. If `is_lazy` is false, it loads their functions."""
 
     def __init__(self, path: str, first_text: str, *, is_lazy: bool = False) -> None:
         self._is_lazy = is_lazy

@@ -22,13 +22,13 @@ from ..._base.log_lines import printable, redact
 from ..._base.warn_once import warn_once
 from .._options import callbacks
 
-WAIT_S = 10  # for another thread's load, which may itself wait for an import of this thread
+WAIT_S = 10  # the longest wait for another thread's load, which may itself wait for an import in this thread
 
-_locks: dict[int, threading.RLock] = {}  # by process, because a fork may copy a held one
+_locks: dict[int, threading.RLock] = {}  # one lock per process id, because a fork may copy a held lock
 
 
 class LazyFunction:
-    """Stands for a function of the module beside the file, or else of an installed one."""
+    """A proxy for a function in a module next to the TOML file, or else in an installed module."""
 
     def __init__(self, option: str, module: str, name: str, folder: str) -> None:
         self.__qualname__ = f"{module}:{name}"
@@ -42,7 +42,7 @@ class LazyFunction:
             function = self._loaded or self.load()
         except expected(ValueError, TypeError) as error:
             warn_once(printable(redact(f"An option in the file of {VARIABLE} does not work: {error}")))
-            if self._option == "throttle":  # only its errors would reach the program
+            if self._option == "throttle":  # only this option's errors would reach the program
                 return None
             raise
         return function(given)
@@ -67,7 +67,7 @@ class LazyFunction:
 
 @contextlib.contextmanager
 def _alone_and_unshielded() -> Iterator[None]:
-    """Let one thread load, and blank the variable meanwhile. A Python that the module starts would load it again."""
+    """Let one thread load at a time, with PEER_UPSTREAMS blank, so that a Python child won't load the module again."""
     lock = _locks.setdefault(os.getpid(), threading.RLock())
     if not lock.acquire(timeout=WAIT_S):
         raise TimeoutError("another thread is still loading it")
@@ -81,7 +81,7 @@ def _alone_and_unshielded() -> Iterator[None]:
 
 
 def _module_at(path: str) -> ModuleType:
-    """Run each version of a file once, under a name that takes the place of none of the program's modules."""
+    """Run each version of a file once, under a module name that shadows none of the program's modules."""
     name = f"<{path} of {os.stat(path).st_mtime_ns}>"
     if name not in sys.modules:
         module = sys.modules[name] = ModuleType(name)

@@ -1,6 +1,6 @@
 """Reads the file of upstreams, and turns each of its tables into the arguments of `upstream`.
 
-No message quotes a line or a wrong origin, because either may have a password."""
+No error message quotes a line or an invalid origin, because either may contain a password."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ EXAMPLE = '["https://api.example.com"]'
 _TAKE_FUNCTIONS = "ttl", "throttle", "failed", "cost", "used"
 _FUNCTION = re.compile(r"([^\W\d][\w.]*)(?<!\.py):([^\W\d]\w*)")
 _LINE = re.compile(r"at line (\d+)")
-# TOML's errors don't say what to do. Each of these patterns is searched in the wrong line.
+# tomllib's errors suggest no fix. Each of these patterns is searched for in the invalid line.
 _FIXES = {
     r"[\u2018-\u201f\u00ab\u00bb]": "use straight quotes",
     r"[\u00a0\u200b\u202f\u3000\ufeff]": "the line has an invisible character, such as a no-break space",
@@ -54,7 +54,7 @@ class Tables(NamedTuple):
     """The content of a file."""
 
     observes: bool
-    options: dict[str, dict[str, Any]]  # as the file has them, by the checked origin
+    options: dict[str, dict[str, Any]]  # the raw options, by normalized origin
 
 
 def read(path: str) -> str:
@@ -124,7 +124,7 @@ def _fix_for(error: Exception, text: str) -> str:
 
 
 def _place_of(name: str, text: str) -> str:
-    """Return the line in which a table begins. tomllib keeps no places, so each line is parsed alone."""
+    """Return the line in which a table begins. tomllib keeps no positions, so each line is parsed alone."""
     for number, line in enumerate(text.split("\n"), 1):
         with ignoring(tomllib.TOMLDecodeError):
             if name in tomllib.loads(line + "\n"):
