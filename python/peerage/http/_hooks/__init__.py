@@ -20,9 +20,9 @@ from . import aiohttp, curl_cffi, httpx_pools, mocks, urllib, urllib3
 
 
 class Hook(NamedTuple):
-    patch: str  # its name in the catalog
+    patch: str  # the hook's name in the catalog of patches
     apply: Callable[[Any, patches.Changes], None]
-    classes: tuple[str, ...]  # those whose methods it replaces
+    classes: tuple[str, ...]  # the classes whose methods the hook replaces
 
 
 _HOOKS = {

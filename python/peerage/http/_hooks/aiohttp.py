@@ -1,6 +1,6 @@
 """The hook for aiohttp: a middleware, which a patch of the private `ClientSession._request` puts below all others.
 
-aiohttp decompresses below its middlewares. So its entries have the decoded body, without `Content-Encoding`.
+aiohttp decompresses below its middlewares, so its cache entries hold the decoded body, without `Content-Encoding`.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _NEEDED = (
     "TCPConnector._wait_for_available_connection",
     "helpers.ceil_timeout",
 )
-_SMALL_BODY_BYTES = 65536  # a socket takes this much without a wait
+_SMALL_BODY_BYTES = 65536  # a socket accepts this many bytes without blocking
 _ROUTES_REMEMBERED = 256
 _OF_ENCODED_BODY = b"content-encoding", b"content-length"
 
@@ -80,7 +80,7 @@ class _Sending(NamedTuple):
 
 
 def hook(module: Any, patch: Changes) -> None:
-    operator.attrgetter(*_NEEDED)(module)  # so that another version fails here, and not in a request
+    operator.attrgetter(*_NEEDED)(module)  # an unsupported version must fail here, not in a request
     errors = _errors_of(module)
 
     def covering(original: Callable[..., Any]) -> Callable[..., Any]:
@@ -179,7 +179,7 @@ class _Call(Call):
         self.errors = sending.errors
         url = request.url
         headers = request.headers.items()
-        if request.compress:  # it compresses the body only while it sends it
+        if request.compress:  # aiohttp compresses the body only while sending it
             headers = [header for header in headers if header[0].lower() != "content-encoding"]
         body = request.body
         if isinstance(body, sending.module.BytesPayload):
@@ -195,7 +195,7 @@ class _Call(Call):
         request = self.request
         connector = self._connector
         said = vars(connector)
-        if not anew:  # sending changes these
+        if not anew:  # sending the request changes these attributes
             self._proxy = repr((request.proxy, request.proxy_auth, request.proxy_headers))
         path = said.get("_path")
         others = (
@@ -242,7 +242,7 @@ class _Call(Call):
             request.headers.extend(decode_headers(conditions, True))
         token = _call_in_send.set(self)
         try:
-            with request._timer:  # it turns the end of the total timeout into an error, which a stale response can hide
+            with request._timer:  # it turns the total timeout into an error, which a stale response can hide
                 if self.cap_s:
                     response = await self._send_capped()
                 elif self._is_detached or (self.waited_s and self._has_lost_time()):
@@ -275,7 +275,7 @@ class _Call(Call):
         """Send the request under the option `timeout`, which does not limit the wait in aiohttp's pool."""
         key = self.request.connection_key
         if self._connector._available_connections(key) <= 0:
-            with_total = self._is_detached and self._timeout.total  # aiohttp no longer enforces that
+            with_total = self._is_detached and self._timeout.total  # aiohttp does not enforce it here
             queue_s = self._timeout.connect or with_total or None
             await self._within(
                 queue_s, self._connector._wait_for_available_connection(key, []), "ConnectionTimeoutError"
@@ -283,12 +283,12 @@ class _Call(Call):
         response = await self._within(self.head_timeout_s, self._handler(self.request), READ_TIMEOUT)
         if (protocol := response.connection and response.connection.protocol) is not None:
             protocol.read_timeout = self.capped_s(protocol.read_timeout)
-            if not protocol._reading_paused:  # otherwise it starts when the reading goes on
+            if not protocol._reading_paused:  # otherwise the timeout starts when reading resumes
                 protocol.start_timeout()
         return response
 
     async def _within(self, timeout_s: float | None, step: Any, error_name: str) -> Any:
-        """Await a step in this task, so that no other request takes its connection, or raise a timeout of aiohttp."""
+        """Await a step, or raise aiohttp's timeout. It runs in this task, so no other request takes its connection."""
         module = self._sending.module
         try:
             async with module.helpers.ceil_timeout(timeout_s, math.inf):
@@ -301,7 +301,7 @@ class _Call(Call):
     def _has_lost_time(self) -> bool:
         """Return whether the call has waited for so long that we must limit it, since `sock_read` can't be shortened.
 
-        A detached call needs that limit too, because its total timeout has ended with its caller's response. But it
+        A background call needs that limit too, because its total timeout ended with its caller's response. The limit
         also covers the pool's queue and the upload, so a call that has waited gets it only if its body is small.
         """
         is_small = self.body is not None and len(self.body) <= _SMALL_BODY_BYTES

@@ -1,8 +1,8 @@
 """The body of a response of aiohttp, which the event loop feeds into a `StreamReader`.
 
-To read ahead, we wait until the reader's buffer has the body, and take nothing out. To follow a body, we give its
-reader a subclass. That changes nothing of the reader's state, but lets a read wait while the body's endings run: a
-write must have invalidated, and the circuit breaker must know of an error, before the caller goes on.
+To read ahead, we wait until the reader's buffer has the body, and consume nothing. To track a body, we switch its
+reader to a subclass. The reader's state stays the same, but a read then waits for the `on_end` callbacks. Before the
+caller goes on, a write must have invalidated its paths, and the circuit breaker must know of any error.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from .._model.bodies import Body, Progress
 NO_PROTOCOL = SimpleNamespace(
     connected=True, _reading_paused=False, pause_reading=lambda: None, resume_reading=lambda **_: None
 )
-_LIMITS = "_high_water", "_high_water_chunks"  # above either, the reader pauses its connection
+_LIMITS = "_high_water", "_high_water_chunks"  # the reader pauses its connection above either limit
 _READS = "read", "readany", "readchunk", "readuntil", "wait_eof"  # all other coroutines call one of these
 _CLOSED_BY_CALLER = ("Connection closed",)  # the arguments of the error that `close` and `release` leave in the reader
 
@@ -96,7 +96,7 @@ class ReaderBody(Body):
             self._look()
             if self.is_whole or self.error is not None:
                 await self.end(self.error)
-        # A reader raises its error at once, even if it has bytes. Without us, the caller would have read them by now.
+        # A reader raises its error even if it has unread bytes. Without our delay, the caller would have read them.
         if reader.exception() is not None and not self._was_broken and not reader.is_eof():
             self._held_error = reader.exception()
             reader._exception = None
@@ -119,7 +119,7 @@ class ReaderBody(Body):
 
     async def await_endings(self) -> None:
         if self._ending is not None and not self._ending.done():
-            await asyncio.wait([self._ending])  # they go on if the caller is cancelled
+            await asyncio.wait([self._ending])  # the callbacks continue if the caller is cancelled
 
     async def wait(self, wait_for_bytes: Callable[[], Any]) -> None:
         """Wait for the reader, whose buffer is empty."""
@@ -128,8 +128,8 @@ class ReaderBody(Body):
             raise self._held_error
         try:
             await wait_for_bytes()
-        except Exception as error:  # the total timeout does not pass `set_exception`
-            if not is_interruption(error) and not isinstance(error, RuntimeError):  # as for two readers at once
+        except Exception as error:  # the total timeout does not go through `set_exception`
+            if not is_interruption(error) and not isinstance(error, RuntimeError):  # raised for concurrent reads
                 self.end_soon(error)
             await self.await_endings()
             raise
@@ -137,7 +137,7 @@ class ReaderBody(Body):
 
 
 class _Buffer(collections.deque[bytes]):
-    """The buffer of a followed reader. It carries our state, because a reader has slots."""
+    """The buffer of a tracked reader. It carries our state, because the reader's class has `__slots__`."""
 
     body: ReaderBody
 

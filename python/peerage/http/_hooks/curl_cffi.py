@@ -1,7 +1,7 @@
 """The hook for curl_cffi: `Curl.perform` and `AsyncCurl.add_handle`, which begin a transfer of libcurl.
 
-A session makes its response of two buffers and of `getinfo`. For a hit we fill these, so each response is its own.
-libcurl follows redirects by itself. The exchange judges the first response, and stores none that was followed.
+A session builds its response from two buffers and `getinfo`. For a hit we fill those, so the session still builds the
+response. libcurl follows redirects itself. The exchange judges the first response, and stores no followed redirect.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from .._model.routes import Route
 from .curl_handles import record_handles, record_of
 from .curl_transfers import Transfer
 
-# The errors of libcurl that the upstream causes, or the way to it, by their codes.
+# These are the codes of the libcurl errors that the upstream or the network causes.
 _ERRORS = {code: f"curl error {code}" for code in (7, 5, 6, 8, 16, 18, 35, 52, 55, 56, 60, 92, 95, 96, 97)}
 _ERRORS[28] = READ_TIMEOUT
 _ABORTED = 42
@@ -47,7 +47,7 @@ class _Errors(Errors):
 
 
 def hook(module: Any, patch: Changes) -> None:
-    trust = module.Curl._ensure_cacert  # another version fails here, and not in a request
+    trust = module.Curl._ensure_cacert  # an unsupported version must fail here, not in a request
     clean = getattr(module.Curl, "clean_handles_and_buffers", None) or module.Curl.clean_after_perform
     makers: Any = {name: lambda _, text, code=code: module.CurlError(text, code) for code, name in _ERRORS.items()}
     errors = _Errors((module.CurlError,), (), (), makers)
@@ -56,7 +56,7 @@ def hook(module: Any, patch: Changes) -> None:
         record = record_of(curl)
         if record.hidden_by or getattr(curl, "_share", None):
             record_of(owner).hidden_by = record.hidden_by or "the option SHARE"
-        trust(curl)  # the transfer would set the default authorities after we have made its key
+        trust(curl)  # otherwise the transfer would set the default CAs after we have computed the key
         transfer = None if _registry.is_idle() else Transfer(curl)
         record.begin(is_whole=False)  # a handle that is never reset would gather settings for ever
         if transfer and "SSLCERT" in transfer.options:  # note its files, since a later request may get its connection
@@ -77,7 +77,7 @@ def hook(module: Any, patch: Changes) -> None:
             try:
                 return run_to_end(call.respond(run))
             finally:
-                clean(curl, *arguments, **options)  # or its next request would also have the headers of a hit
+                clean(curl, *arguments, **options)  # or the handle's next request would also send a hit's headers
 
         return functools.wraps(original)(perform)
 
@@ -92,7 +92,7 @@ def hook(module: Any, patch: Changes) -> None:
                     if multi._curlm is not None:
                         await original(multi, curl)
                 finally:
-                    if multi._curlm is not None:  # after a cancellation, it must end before its slots are free
+                    if multi._curlm is not None:  # a cancelled transfer must end before its slots are freed
                         multi.remove_handle(curl)
                 if multi._curlm is None:  # `close` ends each transfer as if it were whole
                     raise module.CurlError("the session was closed during the request", _ABORTED)
@@ -136,7 +136,7 @@ class _Call(Call):
 
     @property
     def timeouts_s(self) -> tuple[float | None, ...]:
-        """The first one limits the whole transfer."""
+        """The first timeout limits the whole transfer."""
         get = self._transfer.options.get
         return tuple(get(f"{name}_MS", 0) / 1000 or get(name) or None for name in ("TIMEOUT", "CONNECTTIMEOUT"))
 
@@ -169,7 +169,7 @@ class _Call(Call):
             "HTTP_VERSION": _VERSIONS.get(version, 0),
             "REDIRECT_URL": location and urljoin(self.url, location.decode("utf-8", "replace")).encode(),
         }
-        if not self._is_sent:  # libcurl may still have these of the handle's last transfer
+        if not self._is_sent:  # libcurl may still hold these values from the handle's last transfer
             infos |= {"REDIRECT_COUNT": 0, "REDIRECT_HISTORY": [], "COOKIECHANGES": []}
         record_of(self._curl).infos = {getattr(self._module.CurlInfo, name, 0): info for name, info in infos.items()}
 
@@ -207,7 +207,7 @@ class _Call(Call):
                 raise
             self._broken = error
         (status, reason, version, headers), *followed = self._transfer.heads() or [(get_status(), b"", b"", [])]
-        if conditions and followed and followed[-1][0] == 304:  # libcurl has passed them on to another URL
+        if conditions and followed and followed[-1][0] == 304:  # libcurl has sent our conditions to another URL
             await self.close()
             return await self._send([])
         self.can_read_ahead = self.can_flow = not followed

@@ -1,7 +1,7 @@
 """Records what curl_cffi tells each handle of libcurl, which has no way to read an option back.
 
-All that libcurl sends or trusts comes from `setopt`, `impersonate`, files and the environment. A handle that has once
-had an option which is not listed here stays uncached, because logins, shares and addresses outlast its `reset`.
+Everything that libcurl sends or trusts comes from `setopt`, `impersonate`, files and the environment. A handle that has
+ever had an unlisted option stays uncached, because logins, shares and addresses survive its `reset`.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any
 
 from ..._base.patches import Changes
 
-# The names of the options. A key has the content of a FILE, and the value of a KEYED one.
+# These patterns match option names. The cache key includes a FILE option's file content, and a KEYED option's value.
 FILE = re.compile(r"(PROXY_)?(SSLCERT|SSLKEY|CAINFO|CAPATH)")
 KEYED = re.compile(
     r"POST|POSTFIELDSIZE|NOBODY|CUSTOMREQUEST|FOLLOWLOCATION|MAXREDIRS|REFERER|USERAGENT|ACCEPT_ENCODING|COOKIEFILE"
@@ -30,20 +30,20 @@ _UNKEYED = re.compile(  # these change no response, or belong to a request that 
 
 
 class Record:
-    """What is known of one handle. That of an `AsyncCurl` has only `hidden_by` and `files`, for its connections."""
+    """What is known of one handle. The record of an `AsyncCurl` uses only `hidden_by` and `files`, for its pool."""
 
-    hidden_by = ""  # what has made it uncached for good
-    thread = 0  # the one that has set the URL
+    hidden_by = ""  # the reason why the handle is permanently uncached
+    thread = 0  # the id of the thread that has set the URL
 
     def __init__(self) -> None:
-        self.files: dict[object, object] = {}  # the first digest of each path, which an open connection may still have
+        self.files: dict[object, object] = {}  # each file's first digest; an open connection may still use it
         self.begin(is_whole=False)
 
     def begin(self, *, is_whole: bool) -> None:
         """Forget the settings, after a `reset` or a transfer."""
         self.settings: list[tuple[str, Any]] = []  # the options in their order, with bytes for any text
         self.is_whole = is_whole  # the handle has no other options
-        self.user: object = None  # the call that may send with it, until anybody changes it
+        self.user: object = None  # the call that may send with the handle, until anybody changes the handle
         self.infos: dict[int, object] = {}  # what `getinfo` says of a response that peerage has made
 
     def note(self, name: str, value: Any) -> None:

@@ -40,7 +40,7 @@ class Transfer:
         is_post = is_upload or options.get("POST") or "POSTFIELDS" in options
         implied = "HEAD" if options.get("NOBODY") else "POST" if is_post else "GET"
         self.method = os.fsdecode(options.get("CUSTOMREQUEST") or implied)
-        self.is_of_session = ("COOKIELIST", b"ALL") in self.settings  # only then we know all its cookies
+        self.is_of_session = ("COOKIELIST", b"ALL") in self.settings  # only then do we know all its cookies
         self._others: list[object] = []  # what the headers can't express
         self.headers = self._read_headers()
         self._doubt = "" if record.is_whole else "options that were set before peerage could see them"
@@ -64,7 +64,7 @@ class Transfer:
             name, _, value = line.partition(b":")
             if value.strip():
                 headers.append((name.lower(), value.strip()))
-            else:  # it removes a header of libcurl's, or sends an empty one
+            else:  # this line removes one of libcurl's headers, or sends an empty header
                 self._others.append(line)
         if cookies := self._read_cookies(has_own_host=bool(value_of(headers, b"host"))):
             headers.append((b"cookie", b"; ".join(cookies)))
@@ -74,7 +74,7 @@ class Transfer:
         return headers
 
     def _read_cookies(self, *, has_own_host: bool) -> list[bytes]:
-        """Return the cookies that libcurl may choose from the whole jar. In doubt, their scope is keyed too."""
+        """Return the jar's cookies that libcurl may send. If a match is uncertain, the cookie's scope is keyed too."""
         host = os.fsencode(split_url(self.url)[1]).rstrip(b".")
         is_host_plain = host.isascii() and b"%" not in host and not has_own_host
         cookies = []

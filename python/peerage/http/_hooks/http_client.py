@@ -19,12 +19,12 @@ from .senders import message_of
 class ClientCall(Call):
     """A request whose `send` gets a response of `http.client`, and passes it to `head_of`."""
 
-    low: Any = None  # that response, until its caller has it
+    low: Any = None  # the `http.client` response, until the caller gets it
     _socket: Any = None
     _sent_lines: tuple[bytes, ...] | list[bytes] = ()
 
     def watch(self, connection: Any) -> None:
-        """Record the lines that a connection sends. Tracers patch its class, which is below the hook."""
+        """Record the header lines that a connection sends, because tracers patch its class, below our hook."""
         lines: list[bytes] = []
         output = getattr(connection, "_output", None)
         if output is None:  # a mock has none
@@ -56,7 +56,7 @@ class ClientCall(Call):
         )  # urllib3 keeps each name with its values, and is slow to list them
         if type(fields) is not dict:
             fields = None
-        # Only urllib3 takes "gzip, chunked" for chunks, so what we would read is not the body.
+        # Only urllib3 treats "gzip, chunked" as chunked, so we would read the chunk framing instead of the body.
         has_raw_chunks = (
             (fields is None or "transfer-encoding" in fields)
             and not getattr(low, "chunked", True)
@@ -73,7 +73,7 @@ class ClientCall(Call):
         return low.status, low.reason or "", b"HTTP/1.1", headers.items() if fields is None else fields.values()
 
     def arrived_body(self, length: int | None, needs_content: bool) -> bytes | None:
-        """Look into the buffer of the response's file, and take nothing out."""
+        """Peek into the buffer of the response's file, without consuming anything."""
         length = self.low.length
         if not length or self._socket is None:
             return b"" if length == 0 else None
@@ -100,7 +100,7 @@ class ClientCall(Call):
             self.low.close()
 
     def own_low_response(self) -> Any:
-        """Return the response of `send` for its caller. We forget it, so that dropping it closes it."""
+        """Return the response of `send` for its caller. Keep no reference, so that dropping it closes it."""
         low = self.low
         self.low = None
         if isinstance(self.opened_body, SocketBody):

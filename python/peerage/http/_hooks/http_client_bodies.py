@@ -3,8 +3,8 @@
 We never read through that response. We read the file below it, and keep the bytes as they were sent. The response then
 gets a new file, which gives those bytes first. So its library parses all chunks itself, and raises its own errors.
 
-Our reads use the socket's timeout as their limit, so they need no thread. The time for which we have waited in vain
-is taken off the caller's next wait.
+Our reads are limited by the socket's timeout, so they need no thread. The time that we have waited without receiving
+anything is subtracted from the caller's next timeout.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ LEAST_WAIT_S = 0.001  # a timeout of 0 would give another error than the library
 class SocketBody(Body):
     """The body of the response `low`. It keeps no reference to `low`, which must be collected when it is dropped."""
 
-    # An error that we have met in the file, and that the caller has not met yet.
+    # This is an error that our read has hit, and that the caller has not seen yet.
     _unpassed_error: Exception | None = None
     _silent_s = 0.0  # for how long we have kept the caller waiting since the last bytes
 
@@ -115,7 +115,7 @@ class SocketBody(Body):
             low.fp = io.BufferedReader(_OwnFile(self, hang_up))
 
     def next_bytes(self) -> bytes | None:
-        """Return what the socket has delivered next, or None if a socket that does not block has nothing."""
+        """Return the next bytes from the socket, or None if a non-blocking socket has none."""
         watcher = self.watcher
         watcher.note_reading(is_reading=True)
         try:
@@ -153,7 +153,7 @@ class SocketBody(Body):
 
 
 class _OwnFile(io.RawIOBase):
-    """Stands for the raw file of the upstream's response. It leads to the real socket."""
+    """Replaces the raw file of the upstream's response, and exposes the real socket."""
 
     def __init__(self, body: SocketBody, hang_up: Callable[[], None]) -> None:
         self._body = body
@@ -196,7 +196,7 @@ class _OwnFile(io.RawIOBase):
 
 
 class MadeFile(io.BytesIO):
-    """The body of a response that peerage has made. It stands for the socket too, and for each layer above that."""
+    """The body of a response that peerage has built. It also stands in for the socket and the file layers above it."""
 
     _sock = NO_SOCKET
 

@@ -1,6 +1,6 @@
 """The bodies of httpx and httpcore, which are streams of raw parts.
 
-A response whose body we have read ahead or follow gets a new stream. It gives the same parts, and closes the first.
+If we read ahead or track a body, its response gets a new stream, which yields the same parts and closes the original.
 """
 
 from __future__ import annotations
@@ -48,12 +48,12 @@ class StreamBody(Body):
         if wait_s == math.inf or bytes_of(self._stream) is not None:
             await super().read_ahead(bytes_max, math.inf, on_wait)
             if self.is_whole:
-                await self.close()  # that would cost an async caller a task later
+                await self.close()  # closing later would cost an async caller a task
             return
         network = self._extensions.get("network_stream")
         is_shared = self._extensions.get("http_version", b"HTTP/1.1") not in (b"HTTP/1.0", b"HTTP/1.1")
         if is_shared or not (self._is_async or (network and network.get_extra_info("socket"))):
-            return  # the helper's read could not be interrupted, or its timeout would fail the others' requests
+            return  # the helper's read could not be interrupted, or its timeout would fail multiplexed requests
         if on_wait is not None:
             await on_wait()
         self._helper = (Task if self._is_async else Thread)(network)
@@ -89,10 +89,10 @@ class StreamBody(Body):
         return b"".join(self._parts)
 
     def stream_for_caller(self) -> MadeStream | OwnStream:
-        """Return a stream with the same parts as the first. A body that has ended needs us no longer."""
+        """Return a stream with the same parts as the original. The stream of a finished body bypasses this object."""
         if self._stream is not None or not self.is_whole:
             return OwnStream(self)
-        return MadeStream(map(collections.deque.popleft, [self._parts] * len(self._parts)), None)  # it keeps no part
+        return MadeStream(map(collections.deque.popleft, [self._parts] * len(self._parts)), None)  # frees each part
 
     # The caller's reads.
 

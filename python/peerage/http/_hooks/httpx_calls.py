@@ -41,9 +41,9 @@ class StreamCall(Call):
 
     request: Any
     response: Any = None
-    stream: Any = None  # that stream, until we have closed it
+    stream: Any = None  # the response's stream, until we have closed it
     _reads_all: bool | None = None
-    _timeouts: dict[str, float | None] | None = None  # those that `extensions_to_send` has put in place
+    _timeouts: dict[str, float | None] | None = None  # the timeouts that `extensions_to_send` has substituted
 
     @property
     def timeouts_s(self) -> tuple[float | None, ...]:

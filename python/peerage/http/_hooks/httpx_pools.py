@@ -107,7 +107,7 @@ def _route_of(pool: Any, request: Any, *, anew: bool = False) -> Route:
     if "sni_hostname" in request.extensions:
         route = route.adding(request.extensions["sni_hostname"])
     for context in known.proxy_context, request.url.scheme in (b"https", b"wss") and settings[0]:
-        if context:  # without one, httpcore makes the same for all
+        if context:  # without a context, httpcore creates the same default one for all pools
             route = tls.with_context(route, context, pool, lambda: pool.connections, anew=anew)
     return route
 
@@ -156,7 +156,7 @@ class _Call(StreamCall):
         try:
             if length is None or len(_unparsed_bytes_of(self.stream)) < length:
                 return None
-        except AttributeError:  # it is no stream of httpcore over HTTP/1.1
+        except AttributeError:  # the stream is not an HTTP/1.1 stream of httpcore
             return None
         return self._take_body() if needs_content else b""
 

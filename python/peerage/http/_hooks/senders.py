@@ -1,8 +1,8 @@
 """Finds the client of httpx or requests that is sending a request, from the layer below it.
 
-Neither library tells its pool of `stream=`, or of its cookie jar. A wrapper around `send` could, but OpenAI's SDK
-changes its retries if it finds one, and each hit would pay for it. So a miss looks at the call stack. Nothing of this
-is in a key: without the frame, the caller counts as one who streams, and its client has no jar.
+Neither library tells its pool about `stream=` or its cookie jar. A wrapper around `send` could, but OpenAI's SDK
+changes its retries if it finds one, and it would slow down each hit. So a miss inspects the call stack. No cache key
+depends on this: if the frame is not found, we assume that the caller streams and that its client has no jar.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ FRAMES_MAX = 60
 
 
 def arguments_of_send(modules: Collection[str]) -> dict[str, Any]:
-    """Return the arguments of the nearest running `send` of these modules, or none."""
+    """Return the arguments of the nearest running `send` of these modules, or an empty dict."""
     frame: FrameType | None = sys._getframe(1)
     for _ in range(FRAMES_MAX):
         if frame is None:

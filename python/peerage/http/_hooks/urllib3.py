@@ -1,8 +1,8 @@
 """The hook for urllib3, and so for requests and botocore: the private `HTTPConnectionPool._make_request`.
 
-The public `urlopen` would be too high, since it includes retries and redirects. It opens a tunnel before it calls our
-hook, so we also put that off until a request is really sent. In urllib3 1.26, `_make_request` returns a response of
-`http.client`. Later versions return one of their own.
+The public `urlopen` would be too high, since it includes retries and redirects. `urlopen` opens a proxy tunnel before
+it calls our hook, so we also defer the tunnel until a request is really sent. In urllib3 1.26, `_make_request` returns
+an `http.client` response. Later versions return urllib3's own response.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class _Library(NamedTuple):
 
 
 def hook(module: Any, patch: Changes) -> None:
-    replaced = [module.HTTPSConnectionPool._prepare_proxy]  # the last one counts, since the first may be a mock
+    replaced = [module.HTTPSConnectionPool._prepare_proxy]  # the last item is used, since the first may be a mock
     needs_tunnel = module.util.proxy.connection_requires_http_tunnel
 
     def prepare_proxy(pool: Any, conn: Any) -> None:
@@ -180,14 +180,14 @@ class _Call(ClientCall):
             if self.cap_s:
                 connection.timeout = self.capped_s(_seconds(connection.timeout))
             _open_tunnel(library, self.pool, connection, self.target)
-        if library.is_version_1 and self.body != b"" and not is_new:  # it would upload under an earlier fetch's cap
+        if library.is_version_1 and self.body != b"" and not is_new:  # or an earlier fetch's timeout would apply
             connection.sock.settimeout(self.head_timeout_s)
         if self.may_be_stored:
             self.watch(connection)
         try:
             options = self._options_with(conditions)
             response = library.make_request(self.pool, connection, self.method, self.target, **options)
-        except BaseException:  # `urlopen` closes the connection only after the request's slot has gone to the next
+        except BaseException:  # `urlopen` would close the connection only after the next request has got the slot
             shut_down(getattr(connection, "sock", None))
             raise
         finally:
@@ -290,7 +290,7 @@ class _Call(ClientCall):
         response.shutdown = NO_SOCKET.shutdown
         if low is None and not self._preloads and "Content-Encoding" not in headers and self.reads_all():
             source = response._fp
-            response.stream = lambda *_, **__: iter([source.read()])  # requests would take 10 KB at a time
+            response.stream = lambda *_, **__: iter([source.read()])  # requests would read 10 KB at a time
         if (held := self._options.get("response_conn")) is not None:
             self.pool._put_conn(held)
         return response

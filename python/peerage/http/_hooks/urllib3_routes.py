@@ -38,7 +38,7 @@ def route_of(pool: Any, connection: Any) -> Route:
 
 
 def note_opened(pool: Any, connection: Any, sock: object, before: Route) -> bool:
-    """Note the route of a new socket with TLS, and return whether it is still the one that was read before."""
+    """Record the route of a new TLS socket, and return whether that route still equals `before`."""
     is_same = read_route(pool, connection, anew=True) == before
     with ignoring(TypeError):
         _of_sockets[sock] = before if is_same else before.private_to(connection, tls.CHANGED)
@@ -64,7 +64,7 @@ def read_route(pool: Any, connection: Any, *, anew: bool = False) -> Route:
 def _with_tls(route: Route, pool: Any, said: dict[str, Any], *, anew: bool) -> Route:
     """Return a route with the TLS settings of a connection, as they will be once it connects.
 
-    urllib3 sets the checks of a context, and loads the connection's files into it, each time that it connects.
+    On each connect, urllib3 sets the context's verification options, and loads the connection's files into it.
     """
     verifies = said.get("cert_reqs") not in (ssl.CERT_NONE, "CERT_NONE", "NONE")
     files = tls.read_files(said["cert_file"], said.get("key_file")) if said.get("cert_file") else b""
