@@ -1,7 +1,7 @@
 """Lets requests with AWS's signature share a response, although that signature changes each second.
 
-A signature that this process has made is keyed by a digest of its secret. The key's id would not do, because a caller
-with a wrong secret would get the private response. Any other signature is keyed as it stands.
+For a signature that this process has made, the cache key has a digest of the secret key. The access key id would not
+do, because a caller with a wrong secret would get the private response. Any other signature is keyed verbatim.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ signed: collections.OrderedDict[bytes, tuple[str, str, bytes]] = collections.Ord
 
 
 def hook_signer(auth: Any, patch: Changes) -> None:
-    """Note the signatures of each signer of `botocore.auth`. If awscrt is installed, most are of another module."""
+    """Record the signatures of all signers of `botocore.auth`. With awscrt, most signers come from another module."""
 
     def noting(add_auth: Callable[..., Any]) -> Callable[..., Any]:
         def add_and_note_auth(signer: Any, request: Any, *arguments: Any, **options: Any) -> Any:
             result = add_auth(signer, request, *arguments, **options)
-            with ignoring(AttributeError, KeyError):  # the signature is then keyed as it stands
+            with ignoring(AttributeError, KeyError):  # the signature is then keyed verbatim
                 _note(signer, request)
             return result
 
@@ -56,7 +56,7 @@ def _note(signer: Any, request: Any) -> None:
 
 
 def by_secret(call: Call) -> Headers:
-    """Return a call's headers. If this process has signed it, they have its signer, and no signature or time."""
+    """Return a call's headers. If this process has signed the call, the signer replaces the signature and the date."""
     known = signed.get(value_of(call.headers, b"authorization"))
     if known is None or (known[0], _resource_of(known[1])) != (call.method, _resource_of(call.url)):
         return call.headers

@@ -1,7 +1,7 @@
 """Reads the certificate of a TLS context, for which the module `ssl` has no getter.
 
-A server in memory takes it from the context, as it would for a virtual host, and shows it to a client. That takes one
-to five milliseconds, so tls.py remembers the result.
+An in-memory TLS server switches to the context, as it would for a virtual host, and presents the certificate to a
+client. That handshake takes one to five milliseconds, so tls.py caches the result.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any
 
 from ..._base.interruptions import expected
 
-# What OpenSSL says if a server has no certificate.
+# OpenSSL gives these reasons if a server has no certificate.
 _NO_CERTIFICATE = {"NO_SHARED_CIPHER", "NO_SUITABLE_SIGNATURE_ALGORITHM"}
 BUILTIN_CONTEXT = ssl.SSLContext.__mro__[-2]  # the class in C, which no library patches
 _HANDSHAKE_STEPS = 3

@@ -1,4 +1,4 @@
-"""Recognizes the requests that no pattern of `ttl` may make a read, because their path says nothing of what they do.
+"""Detects requests that may write although their path does not show it. No `ttl` pattern may make them reads.
 
 GraphQL and many APIs of AWS send reads and writes to one path. A write that counted as a read would be answered from
 the cache, and so be lost without a sign. In doubt, a request is therefore a write.
@@ -27,7 +27,7 @@ _SIGNS = [word.encode() for word in ("Action", "_method", *_WRITING_WORDS, *_OF_
 _DISGUISED_LETTER = re.compile(rb"\\u00[4-7]|%[4-7]|\x00")  # an escape of JSON or of a form, or UTF-16
 # The tokens of GraphQL that matter here: the start of a block string or a string, a comment, a name and a bracket.
 _TOKEN = re.compile(r'"""|"|#[^\r\n]*|[_A-Za-z]\w*|[{}()]', re.ASCII)
-# An escape, or the end of a string. A pattern for the whole string would take memory for each escape.
+# These match an escape, or the end of a string. A pattern for the whole string would take memory for each escape.
 _IN_STRING = {'"""': re.compile(r'\\"""|(""")'), '"': re.compile(r'\\.|(["\r\n])')}
 
 
@@ -37,7 +37,7 @@ def names_its_operation(call: Call) -> bool:
 
 
 def is_action_of_aws(call: Call) -> bool:
-    """Return whether a request is of the query protocol of AWS, whose answers are XML."""
+    """Return whether a request uses AWS's query protocol, whose responses are XML."""
     is_form = b"x-www-form-urlencoded" in value_of(call.headers, b"content-type").lower()
     form = body_fields.in_form(call.body, {"Action", "Version"}) if is_form and call.body else {}
     return _is_action(_fields_in(call.url) | form)
@@ -45,7 +45,7 @@ def is_action_of_aws(call: Call) -> bool:
 
 @functools.lru_cache(256)
 def url_may_write(url: str) -> bool:
-    """Return whether a URL's query has a GraphQL mutation, an `Action` of AWS or another method."""
+    """Return whether a URL's query has a GraphQL mutation, an AWS `Action` or a method override."""
     return bool(_stated_write(_fields_in(url)))
 
 

@@ -83,7 +83,7 @@ class Keys:
         return keyed_headers(self._options.ignored, headers)
 
     def _make_context(self, secret: settings.Hidden | None, route: Route, origin: str, pid: int) -> tuple[bytes, bytes]:
-        """Return the secret of a digest, and what that covers beside the request. Only a private route has a `pid`."""
+        """Return the digest's secret, and the context hashed with each request. Only private routes use `pid`."""
         context = KEY_FORMAT, self.keyed_route(route, origin, pid), self._options.for_storing
         return _secret_key(secret), repr(context).encode()
 

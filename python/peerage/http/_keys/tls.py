@@ -1,9 +1,9 @@
-"""What TLS adds to a route: the client's certificate, its checks, and the authorities that it trusts.
+"""What TLS adds to a route: the client certificate, the verification options, and the trusted authorities (CAs).
 
-A context is read once. A patch of `load_cert_chain` tells us of each later certificate. An open connection keeps the
-one that it began with, so a pool's route is private once its certificate has changed, or while it has a connection that
-is older than our reading. A context only ever gains authorities, so a remembered list is safe for a hit. It is compared
-before a response is stored, since OpenSSL loads those of a directory only during a handshake.
+A context is read once, and a patch of `load_cert_chain` reports each later certificate. An open connection keeps its
+original certificate. So a pool's route is private once the certificate has changed, or while the pool has a connection
+that predates our reading. A context only ever gains CAs, so a cached CA list is safe for a hit. The list is checked
+again before a response is stored, since OpenSSL loads the CAs of a directory only during a handshake.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ class Reading:
 
     def __init__(self, context: ssl.SSLContext) -> None:
         self.certificate = certificate_in(context)
-        self.had_none = False  # it was seen without a certificate, before it got one
-        self.had_another = False  # it was seen with a different certificate
+        self.had_none = False  # the context was seen without a certificate, before it got one
+        self.had_another = False  # the context was seen with a different certificate
         self.loads: list[None] = []  # an item for each running `load_cert_chain`
         self.authorities: bytes | None = None
-        self.loaded_files: set[object] = set()  # the authorities that `load_authorities` has given it
+        self.loaded_files: set[object] = set()  # the CAs that `load_authorities` has loaded into the context
         # For each pool, its connections that are older than this reading.
         self.earlier: weakref.WeakKeyDictionary[Any, weakref.WeakSet[Any]] = weakref.WeakKeyDictionary()
         self._counts: object = None
@@ -58,7 +58,7 @@ class Reading:
         counts = context.cert_store_stats()
         if counts == self._counts:
             return
-        listed = context.get_ca_certs(binary_form=True)  # it leaves out a trusted certificate that is no authority's
+        listed = context.get_ca_certs(binary_form=True)  # this omits trusted certificates that are not CAs
         digest = hashlib.sha256(b"".join(sorted(listed))).digest()
         self.authorities = digest if counts["x509"] == counts["x509_ca"] and not counts["crl"] else None
         self._counts = counts
@@ -88,14 +88,14 @@ def hook_contexts(module: Any, patch: patches.Changes) -> None:
 
 
 def read_context(context: Any, *, anew: bool = False) -> Reading | None:
-    """Return what is known of a context, or None if it is of a foreign kind. Its authorities may be read `anew`."""
+    """Return what is known of a context, or None if its class is unsupported. `anew` reads its CAs again."""
     is_truststore = type(context).__module__.startswith("truststore")
     plain: Any = getattr(context, "_ctx", None) if is_truststore else context
     if type(plain).__module__ not in _PLAIN_CONTEXTS or PATCH not in patches.installed:
         return None
     reading = _readings.get(plain)
     if reading is None:
-        if is_truststore:  # it loads the system's authorities when it begins a connection
+        if is_truststore:  # truststore loads the system's CAs only when it begins a connection
             with ignoring(OSError, ValueError):
                 context.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="self")
         return _readings.setdefault(plain, Reading(plain))
@@ -113,7 +113,7 @@ def with_context(
     reading = read_context(context, anew=anew)
     if reading is None or reading.certificate is None:
         return route.private_to(pool, UNREADABLE)
-    if type(context).__module__ in _PLAIN_CONTEXTS:  # the properties of `ssl` would make members of enums
+    if type(context).__module__ in _PLAIN_CONTEXTS:  # the properties of `ssl` would create enum members
         checks = _get_verify_mode(context), context.check_hostname, _get_verify_flags(context)
     else:
         checks = int(context.verify_mode), context.check_hostname, int(context.verify_flags)
@@ -145,7 +145,7 @@ def _has_earlier_connection(reading: Reading, pool: object, connections: Callabl
 
 
 def load_authorities(context: Any, reading: Reading, file: Any, directory: Any, text: Any) -> None:
-    """Give a context the authorities that its library is about to load into it, so that its route stays the same."""
+    """Load the CAs that the HTTP library is about to load into a context, so that the route does not change later."""
     given = read_authorities(file, directory), text
     if (file or directory or text) and given not in reading.loaded_files:
         with ignoring(OSError, TypeError, ValueError):  # the library says what is wrong
@@ -155,7 +155,7 @@ def load_authorities(context: Any, reading: Reading, file: Any, directory: Any, 
 
 
 def read_files(*paths: Any) -> bytes:
-    """Return the digest of some files. If they can't be read, it equals no other.
+    """Return the digest of some files. If a file can't be read, return random bytes, which match no other digest.
 
     The key has the content and not the path, because two hosts may give one path to two users."""
     digest = hashlib.sha256()
@@ -181,7 +181,7 @@ def read_authorities(file: Any, directory: Any) -> tuple[bytes, ...]:
 
 
 def read_default_authorities() -> tuple[object, ...]:
-    """Return what stands for the authorities of a context that the library makes for each connection."""
+    """Return a value that identifies the CAs of the default context, which the library creates for each connection."""
     paths = ssl.get_default_verify_paths()
     return ssl.SSLContext.__module__, read_authorities(paths.cafile, paths.capath)
 

@@ -1,6 +1,6 @@
-"""Remembers the origins that can tell this process's callers apart by something that no key has.
+"""Remembers the origins that can tell this process's callers apart by something that is not in the cache key.
 
-Their reads bypass the cache from then on.
+Reads from such an origin bypass the cache from then on.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ between_tests.resets.append(reasons.clear)
 
 
 def note_login(origin: str) -> None:
-    """Note that a request is about to authenticate its connection, whose later requests then show nothing."""
+    """Record that a request is about to authenticate its connection, so later requests will carry no credentials."""
     reasons.setdefault(origin, "login")
     warn_once(
         f"The responses of {origin} are no longer cached in this process, except for a shield with identity=, "
