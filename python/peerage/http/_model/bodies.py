@@ -1,6 +1,6 @@
 """The body of the upstream's response. It stays in the library's own response, which its caller gets.
 
-Two things can happen to it, and each only if somebody needs the body's content or its end:
+The body can be read ahead or followed (tracked). Each happens only if somebody needs the body's content or its end:
 
     it is read ahead    before its caller has the response. The caller then reads the same bytes, in the same chunks
     it is followed      while its caller reads it, so that a slot is freed or a path is invalidated at its end
@@ -44,9 +44,9 @@ _NOBODY = Watcher()
 class Body:
     """The body of one response. This class itself stands for a body that we can't read."""
 
-    arrives_unread = False  # its library receives it by itself, so we learn of its end without a read
+    arrives_unread = False  # the library receives the body in the background, so we learn of its end without a read
     bytes_ahead = 0  # how many bytes of the content have been read ahead
-    is_whole = False  # the upstream has sent its end
+    is_whole = False  # the upstream has sent the whole body
     error: Exception | None = None  # the error that has ended the reading ahead
     is_followed = False
     watcher: Watcher | Sending = _NOBODY
@@ -55,9 +55,9 @@ class Body:
     # Reading ahead.
 
     async def read_ahead(self, bytes_max: float, wait_s: float = math.inf, on_wait: Progress | None = None) -> None:
-        """Read until the end, an error, this size or this time. `on_wait` is called before each read.
+        """Read until the end, an error, `bytes_max` or `wait_s`. `on_wait` is called before each read.
 
-        Without a limit of time, the caller must be known to wait for the whole body."""
+        Pass an infinite `wait_s` only if the caller is known to wait for the whole body."""
         ends_at = time.monotonic() + wait_s
         while wait_s > 0 and self.error is None and not self.is_whole and self.bytes_ahead <= bytes_max:
             if on_wait is not None:
@@ -91,7 +91,7 @@ class Body:
 
 
 async def _call_each(endings: tuple[Ending, ...], error: Exception | None) -> None:
-    """Call the later functions also if the caller is cancelled during an earlier one."""
+    """Call each callback in order, even if the caller is cancelled during an earlier one."""
     if endings:
         try:
             await endings[0](error)

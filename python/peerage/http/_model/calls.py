@@ -29,7 +29,7 @@ _CAUSES_MAX = 8
 Classes = tuple[type[BaseException], ...]
 
 Head = tuple[int, str | bytes, bytes, Iterable[Any]]  # the status, reason, HTTP version and headers of a response
-# The same with its body, which is still compressed. Its header names have their original case.
+# A Reply is a Head plus the body, which is still compressed. Its header names have their original case.
 Reply = tuple[int, bytes, bytes, Headers, bytes]
 
 
@@ -42,7 +42,7 @@ class Fault(enum.Enum):
 
 
 class Errors(NamedTuple):
-    """Sorts the exceptions of one library, and makes them again for the callers who have waited for a failed fetch."""
+    """Classifies the exceptions of one library, and recreates them for the callers that waited for a failed fetch."""
 
     transport: Classes
     local: Classes  # the exceptions that this process has caused
@@ -76,15 +76,15 @@ class Total(NamedTuple):
 class Call(Exchange, metaclass=abc.ABCMeta):
     """One request, as its library's lowest layer is about to send it. It is sent again only after a useless 304.
 
-    Its constructor calls `describe`, and its hook `run` or `arun`. The driver in native/binding then calls the methods
-    here. _native.pyi has the attributes that the driver keeps."""
+    A subclass's constructor calls `describe`, and the hook calls `run` or `arun`. The driver in native/binding then
+    calls the methods here. _native.pyi lists the attributes that the driver maintains."""
 
     is_async = False
     errors: Errors
-    unlimited_wait_s = 60.0  # without a timeout, it waits this long for another caller's silent fetch
-    has_queued_in_pool = False  # it has waited for a connection of its client, in a library with no error for that
-    is_in_pool_queue = False  # it has not got that connection
-    keep_cookies: Callable[[Headers], None]  # only in the background
+    unlimited_wait_s = 60.0  # a call without a timeout waits this long for another caller's stalled fetch
+    has_queued_in_pool = False  # the call has waited for a pooled connection, and its library has no error for that
+    is_in_pool_queue = False  # the call is still waiting for that connection
+    keep_cookies: Callable[[Headers], None]  # set only for a background revalidation
 
     async def arun(self, cover: Any) -> Reply | None:
         """Do what `run` does for an async client, whose steps may have to wait."""
@@ -120,7 +120,7 @@ class Call(Exchange, metaclass=abc.ABCMeta):
         """Return the content of a string of JSON, or raise ValueError."""
         return str(json.loads(b'"%s"' % text))
 
-    # Its time.
+    # Timeouts.
 
     @property
     @abc.abstractmethod
@@ -143,19 +143,19 @@ class Call(Exchange, metaclass=abc.ABCMeta):
 
     @property
     def is_time_over(self) -> bool:
-        """Whether the read timeout has gone to the fetches of other callers."""
+        """Whether waiting for other callers' fetches has used up the read timeout."""
         return self.waited_s >= (self.read_timeout_s or math.inf) * (1 - LEAST_SHARE)
 
     @property
     def body_timeout_s(self) -> float | None:
-        """For how long a read of the body may wait. It gets its whole timeout back, because it may have long gaps.
+        """The timeout for one read of the body. It is the full read timeout again, because a body may have long gaps.
 
         The exception is a caller who needs the whole body, and has already waited in vain for another's fetch of it."""
         if self.has_awaited_fetch and self.reads_all():
             return self.head_timeout_s
         return self.capped_s(self.read_timeout_s)
 
-    # Its fetch.
+    # The fetch.
 
     @abc.abstractmethod
     def send(self, conditions: Headers) -> Head | Coroutine[Any, Any, Head]:
@@ -164,7 +164,7 @@ class Call(Exchange, metaclass=abc.ABCMeta):
     def arrived_body(self, length: int | None, needs_content: bool) -> bytes | Coroutine[Any, Any, bytes] | None:
         """Return the response's whole body if the library has it already, and otherwise None. This must not wait.
 
-        `length` is what the headers state. Unless the driver `needs_content`, any bytes will do."""
+        `length` is the length that the headers state. If `needs_content` is false, any bytes may be returned."""
         return None
 
     def open_body(self) -> Body:
@@ -214,7 +214,7 @@ class Detached(NamedTuple):
     """A call that no caller waits for."""
 
     call: Call
-    owners: tuple[object, ...]  # its pool and its client, whose closing waits for it
+    owners: tuple[object, ...]  # the call's pool and client; closing either waits for the call
     keep_cookies: Callable[[Headers], None]  # gives the client the cookies among these headers of a response
 
 

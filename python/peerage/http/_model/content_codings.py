@@ -1,4 +1,4 @@
-"""Undoes the `Content-Encoding` of a body, for the views and for the key of a reading POST."""
+"""Decodes the `Content-Encoding` of a body, for the views and for the key of a POST that counts as a read."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ DECODED_BYTES_MAX = 100_000_000
 _STEP_BYTES = 4096  # the size is checked after each step, so that a small body can't fill the memory
 _GZIP_OR_ZLIB = 47
 
-# A client offers a coding only if it has imported one of these modules. Each has the name of its class.
+# A client offers a coding only if it has imported one of these modules. Each module maps to its decompressor class.
 _BROTLI = {"brotli": "Decompressor", "brotlicffi": "Decompressor"}
 _ZSTD = {"compression.zstd": "ZstdDecompressor", "backports.zstd": "ZstdDecompressor", "zstandard": "ZstdDecompressor"}
 
@@ -24,7 +24,7 @@ class Decoder:
 
     def __init__(self, headers: Headers) -> None:
         self._coding = value_of(headers, b"content-encoding").strip().lower()
-        self._member: Any = None  # gzip and zstd allow several in a row
+        self._member: Any = None  # gzip and zstd allow several concatenated members
 
     def decode(self, part: bytes) -> bytes:
         if self._coding in (b"", b"identity"):

@@ -11,13 +11,13 @@ _START = re.compile(rb"[A-Za-z_.-]{1,20}")
 
 
 def blocking(headers: Iterable[tuple[bytes, bytes]], is_ignored: Callable[[bytes], bool]) -> list[str]:
-    """Return the name of each cookie that a response sets, unless it is ignored. It is empty if it can't be shown."""
+    """Return the name of each cookie that a response sets, except ignored ones. A name that can't be shown is ""."""
     lines = [value for name, value in headers if name.lower() == b"set-cookie"]
     return [_shown(line) for line in lines if not is_ignored(line.partition(b"=")[0].strip())]
 
 
 def _shown(line: bytes) -> str:
-    """Return a cookie's name. One that may hold an id is cut to a pattern for `ignore_cookies`."""
+    """Return a cookie's name. A name that may contain an id is shortened to a pattern for `ignore_cookies`."""
     pair = _PAIR.match(line)
     name = pair[1] if pair else b""
     if _PLAIN.fullmatch(name):

@@ -1,7 +1,7 @@
 """The route of a request: what its connection adds below HTTP, such as a client certificate or a proxy.
 
-An upstream may answer by the route as it does by a header, so the route is a part of the key. A route can be in doubt
-in two ways, and an `identity` ends both:
+An upstream's response may depend on the route, as it may on a header, so the route is part of the key. A route can be
+uncertain in two ways, and the option `identity` overrides both:
 
     private   we can't compare it with another pool's, so its responses stay with its own pool
     hidden    foreign code sends the request and may add anything, so nothing is cached
@@ -58,9 +58,9 @@ def is_local(host: str) -> bool:
 
 
 def _foreign_name(cls: Any, packages: tuple[str, ...], unused: str = "") -> str:
-    """Return the name of a class that may connect or send otherwise than those of these packages do, or else "".
+    """Return a class's name if it may connect or send differently from the classes of these packages, or else "".
 
-    A subclass is judged by the methods that it defines. Those with the word `unused` in their names don't count."""
+    A subclass is judged by the methods that it defines, except those whose names contain the text in `unused`."""
     own = [each for each in cls.__mro__ if each.__module__.partition(".")[0] in packages]
     if not own:
         return str(cls.__qualname__)

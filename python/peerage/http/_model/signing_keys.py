@@ -21,7 +21,7 @@ def are_in(body: bytes, headers: Headers) -> bool:
         return False
     try:
         head = content_codings.Decoder(headers).decode(body[:HEAD_BYTES])
-        if head and b'"keys"' not in head and b'"kty"' not in head:  # some codings give nothing for a part
+        if head and b'"keys"' not in head and b'"kty"' not in head:  # some codings yield nothing for partial input
             return False
         plain = content_codings.decoded(body, headers)
         parsed = json.loads(plain) if b'"kty"' in plain else None

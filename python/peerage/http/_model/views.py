@@ -14,7 +14,7 @@ from .event_streams import Events
 
 
 class _HeadersView(Mapping[str, str]):
-    """Finds a name in any case. The values of a repeated header are joined by commas."""
+    """A case-insensitive mapping of headers. The values of a repeated header are joined by commas."""
 
     def __init__(self, headers: Headers) -> None:
         values: dict[str, list[str]] = {}
