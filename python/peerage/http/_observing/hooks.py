@@ -1,7 +1,7 @@
 """A wrapper for each library, which reports each request and passes everything on as it is.
 
-They wrap the same methods as `_hooks`, from outside, so they also see hits. They make no `Call`, because its route
-alone would take more than the tenth of a request's CPU time that observing may cost.
+The wrappers go around the methods that `_hooks` patches, so they also see hits. They create no `Call`: observing may
+cost a tenth of a request's CPU time, and reading a call's route alone would take more.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _NOTABLE = {"cache-control", "set-cookie"}  # the headers that `obstacles.of_res
 
 
 class Hook(NamedTuple):
-    patch: str  # its name in the catalog
+    patch: str  # the hook's name in the catalog of patches
     apply: Callable[[Any, patches.Changes, Observer], None]
 
 
@@ -49,7 +49,7 @@ def switch(*, is_on: bool) -> None:
 @functools.cache
 def _observer() -> Observer:
     observer = Observer(get_peers()._node)
-    _hooks.install(_hooks.ALL)  # first, so that a later call of `upstream` changes no count
+    _hooks.install(_hooks.ALL)  # these go first, so that a later call of `upstream` changes no count
     for name in _HOOKS:
         after_import(name, functools.partial(_install, name, observer))
     for name in uncovered.MODULES:
@@ -106,7 +106,7 @@ def _standing_for(send: Method, wrapper: Any) -> Method:
 
 
 def _warn(error: Exception) -> None:
-    """Log that a request was not observed. The line names only the error's class, whose text may quote the request."""
+    """Log that a request was not observed. Name only the error's class, because its message may quote the request."""
     warn_once(f"Some requests are not observed, because reading them has raised {type(error).__name__}")
 
 

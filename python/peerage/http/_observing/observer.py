@@ -1,7 +1,7 @@
 """Counts the requests of this process by route, and adds those counts to the fleet's.
 
-A request only joins a short queue. Counting a whole queue at once takes half of the time, because the CPU's caches stay
-warm. No request waits for the fleet: the node's own thread saves the counts.
+A request is only appended to a short queue. Counting the queue in one batch takes half the time, because the CPU caches
+stay warm. No request waits for the fleet: the node's own thread saves the counts.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class Observer:
         self._unsaved: fleet_table.Addition | None = None
         self._saved_clients: set[str] = set()
         self._save_at = 0.0
-        self._life = -1  # the life of the node at whose end the counts are saved
+        self._life = -1  # the `node.life` for which the save at shutdown is registered
 
     def note(self, request: Request, outcome_of: OutcomeOf, response: Any, seconds: float) -> None:
         """Count a request. Its response is None if the library has raised."""
@@ -77,7 +77,7 @@ class Observer:
                     self._counting.release()
 
     def note_uncovered_client(self) -> None:
-        """Start a script's node after it has imported a client without a hook, whose requests would never start it.
+        """Start a script's node once the script imports a client without a hook, since no request would start it.
 
         A server starts its own node.
         """
@@ -85,7 +85,7 @@ class Observer:
             self._prepare_node()
 
     def _prepare_node(self) -> bool:
-        """Let the node start, and save the counts before it leaves. Return whether anybody can read them."""
+        """Start the node soon, and register a save at its shutdown. Return whether anybody can read the counts."""
         node = self._node
         if not node.enabled:
             warn_once("No request is observed, because `peerage upstreams` needs ENABLE_PEERS=true and a PEER_SECRET")

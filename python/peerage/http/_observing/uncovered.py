@@ -8,9 +8,9 @@ from _peerage_startup import UNCOVERED
 
 from ..._base import patches
 
-# The module to which each library's patches belong.
+# This maps each library to the module that its patches are named after.
 _HOOKED = {name: name for name in ("aiohttp", "curl_cffi", "urllib3")} | {"httpx": "httpcore", "httpx2": "httpcore2"}
-MODULES = {*UNCOVERED, *_HOOKED, *_HOOKED.values()}  # the import of each may add a client
+MODULES = {*UNCOVERED, *_HOOKED, *_HOOKED.values()}  # importing any of these may add an uncovered client
 
 
 def clients() -> set[str]:
