@@ -21,7 +21,7 @@ T = TypeVar("T")
 
 
 class Function(Generic[T]):
-    """One such function. `convert` checks its result, and `otherwise` says in the log what follows from an error."""
+    """Wraps a user's function. `convert` checks its result, and `otherwise` is the logged consequence of an error."""
 
     def __init__(self, option: str, function: Any, convert: Callable[[Any], T], otherwise: str) -> None:
         check(option, function)

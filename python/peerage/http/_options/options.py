@@ -17,7 +17,7 @@ from .throttle_patterns import ThrottlePattern
 from .ttl_patterns import Patterns
 
 MAX_BODY = 8_000_000
-MAX_BODY_MAX = 100_000_000  # a value in pieces has at most 128 MiB
+MAX_BODY_MAX = 100_000_000  # a chunked value has at most 128 MiB
 
 _NAME_PATTERN = re.compile(r"[!-+\--9<>-~]+")  # printable ASCII, without what separates names from values
 TIMEOUT_S_MAX = 86_400
@@ -72,7 +72,7 @@ class Options:
 
     @property
     def for_storing(self) -> str:
-        """The options that are part of the key. `ttl` and `stale` are not, because they judge an entry at each read."""
+        """The options that are part of the key. `ttl` and `stale` are not, because they are applied at each read."""
         return repr((self.force, self.ignored_headers, self.ignored_cookies, self.max_body, self.failed is not None))
 
 

@@ -13,12 +13,12 @@ from ..._base import checks
 
 _WILDCARD_OF_REGEX = re.compile(r"[-/_(]\.\*")  # "gpt-4.*" and "report.*" mean what they say
 _PLACEHOLDER = re.compile(r"/(\{[^/,]*\}|<[^/]*>|:\w+)(?=/|$)")  # as the routers of web frameworks write them
-_OF_REGEX = re.compile(r"[\\^\[{]|(?<=\.)\+|\$$")  # or of a shell
+_OF_REGEX = re.compile(r"[\\^\[{]|(?<=\.)\+|\$$")  # the syntax of a regular expression or of a shell
 _SEPARATOR = re.compile(r"\||[,;](?=\s*(/|\*\.))|\s")
 
 
 def checked_path(option: str, text: str, shown: str) -> str:
-    """Return a pattern as the paths of requests are spelled, or raise ValueError."""
+    """Return a pattern normalized in the same way as request paths, or raise ValueError."""
     refuse_wildcard_of_regex(option, text, shown)
     path = "*".join(map(unquote, text.split("*")))
     if "?" in path or "#" in text:

@@ -100,7 +100,7 @@ def _checked_limits(limits: object, shown: str) -> dict[str, Any]:
 def _refuse_if_hidden(pattern: ThrottlePattern, earlier: Sequence[ThrottlePattern]) -> None:
     """Raise ValueError if an earlier pattern matches all requests of this one.
 
-    A request to a model may have any path, so a pattern of paths hides a model's only if it matches all paths.
+    A request to a model may have any path, so a path pattern shadows a model pattern only if it matches all paths.
     """
     if hiding := first_fitting(earlier, pattern.path or "/*", pattern.model):
         raise ValueError(

@@ -1,4 +1,4 @@
-"""Checks the patterns of the option `ttl`, and logs those that fit in vain. core/http/front.h finds the fitting one."""
+"""Checks the patterns of the option `ttl`, and logs those that have no effect. core/http/front.h does the matching."""
 
 from __future__ import annotations
 
@@ -46,10 +46,10 @@ class Patterns:
                 self._add(_parsed(text, duration))
         elif ttl is not None:
             self._add(Pattern("GET", "*", durations.duration("ttl", ttl)))
-        self._unfitting = {each for each in self.listed if each.method == "POST" and each.ttl_s}  # so far
-        self._posts = 0  # those that no pattern has matched
+        self._unfitting = {each for each in self.listed if each.method == "POST" and each.ttl_s}  # unmatched so far
+        self._posts = 0  # the number of POSTs that no pattern has matched
         self._working: set[Pattern] = set()  # the patterns that have made a POST a read
-        # For each pattern, the POSTs that it should perhaps have made reads, and the latest reason why it has not.
+        # For each pattern, this counts the POSTs that it has perhaps wrongly left as writes, with the latest reason.
         self._doubts: dict[Pattern, tuple[int, str]] = {}
 
     def _add(self, pattern: Pattern) -> None:
@@ -63,7 +63,7 @@ class Patterns:
         self.listed.append(pattern)
 
     def note_unfitted_post(self, path: str) -> bool:
-        """Count a POST that no pattern matches against those that are unused or lack `POST`.
+        """Count an unmatched POST against each pattern that is unused, or that would match if it began with `POST`.
 
         Return whether later POSTs still count."""
         self._posts += 1
@@ -105,7 +105,7 @@ class Patterns:
             warn_once(sentence)
 
     def doubts(self) -> list[tuple[int, int, str]]:
-        """Return a digest of each pattern that is in doubt, its POSTs, and why. One that works has no sentence.
+        """Return each suspect pattern's digest, POST count and warning. A pattern that works has an empty warning.
 
         A worker gets only a share of the POSTs, so the monitors add these up."""
         working = self._working | {each for each in self.listed if each.method == "GET" and self.has_fitted}
@@ -115,7 +115,7 @@ class Patterns:
 
 @functools.lru_cache(256)
 def _may_be_meant(pattern: str, path: str) -> bool:
-    """Return whether a pattern may be meant for a path. A model's API has many, so there the ends must be alike."""
+    """Return whether a pattern may be meant for a path. A model API has many paths, so the ends must be similar."""
     ends = [text.rstrip("/*").rpartition("/")[2] for text in (path, pattern)]
     return not goes_to_model(path) or nearest(ends[0], ends[1:], SIMILARITY_MIN) is not None
 
