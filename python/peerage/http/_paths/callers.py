@@ -1,4 +1,4 @@
-"""Asks the node within a time limit, which covers all lookups and changes of one caller and needs no thread."""
+"""Sends lookups and changes to the node under one deadline per caller, without using a thread."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class _TimedChange(Change):
 
 
 class TimedCaller:
-    """Asks the node for a thread or a task, and raises LoadTimeout after `wait_s`. The node's start has no limit."""
+    """Sends a thread's or task's requests to the node, and raises LoadTimeout after `wait_s`. Startup has no limit."""
 
     __slots__ = ("_until", "is_async", "node")
 
@@ -59,7 +59,7 @@ class TimedCaller:
         return hit if type(hit) is Hit else None
 
     async def change(self, change: Change) -> Outcome:
-        """Carry a change out. After a timeout, nobody knows whether it will be applied."""
+        """Apply a change. After a timeout, it is unknown whether the change will be applied."""
         timed = new_tuple(_TimedChange, change)
         timed.ending = type(change) is HastyChange, self._left_ms()
         if self.is_async:

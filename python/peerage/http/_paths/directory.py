@@ -1,8 +1,8 @@
 """Keeps the lists by which the responses of earlier releases stay reachable. No other response depends on them.
 
-In 0.14.0, each named cache has generations of its own, and lists itself. A reader uses those only while their cache is
-listed. A writer deletes them in the listed caches, and replaces a lost list, which ends its copies. So a lost list
-costs hits, and never a write. A write of 0.14.0 reaches only what is listed, so we list all paths of the default cache.
+In 0.14.0, each named cache has its own generations, and lists itself. A reader uses them only while their cache is
+listed. A writer deletes them in the listed caches, and replaces a lost list, which drops its copies. So a lost list
+costs hits, but no invalidation. A 0.14.0 write reaches only what is listed, so we list all paths of the default cache.
 
 The generations of 0.13.0 have no tags, and are not listed. So a list also says which origins have had an invalidation
 that may have missed one. Their responses of that release are no longer adopted (http/_caching/adoption.py).
@@ -30,7 +30,7 @@ from ..._node.node import Node
 from ..._node.writes import HastyChange, Item, Verb
 from .callers import TimedCaller
 
-NAME = b"peerage.http"  # it stands where a function's name stands in its keys
+NAME = b"peerage.http"  # takes the place of a function's name in the keys
 FORMAT = 1
 LISTS = 64
 DEFAULT = b"upstreams"  # the cache that has the generations of all caches
@@ -51,11 +51,11 @@ Words = dict[bytes, int]
 class Seen(NamedTuple):
     """What a node knows of one list. The driver reads the first four items, while the list has this `value`."""
 
-    value: bytes  # empty unless it is this process's copy, and has all paths of the default cache
+    value: bytes  # this process's copy of the list, or empty unless that copy has all paths of the default cache
     listed: tuple[bytes, ...]  # `start_of_keys` of each cache in it
     starts: tuple[bytes, ...]  # the same for each cache in `words`
     changed: int  # its bits under CHANGED
-    words: Words  # all that it has ever had. Workers of 0.14.0 go on using their generations after a list is lost
+    words: Words  # all words ever seen in the list. Workers of 0.14.0 keep their generations after a list is lost
 
 
 _seen: weakref.WeakKeyDictionary[Node, dict[bytes, Seen]] = weakref.WeakKeyDictionary()
@@ -89,9 +89,9 @@ def has_changed(node: Node, origin: str) -> bool:
 
 
 async def read(caller: TimedCaller, origin: str, *, is_changed: bool = False) -> Words:
-    """Return an origin's list, once it has the default cache, and perhaps that origin under CHANGED.
+    """Return an origin's list, after adding the default cache to it. `is_changed` also sets the origin's CHANGED bit.
 
-    Raise an Error, or return no words, if that fails."""
+    If that fails, raise an Error or return an empty dict."""
     node = caller.node
     key, bit = place_of(origin)
     listed = _parsed(_copy_of(node, key))

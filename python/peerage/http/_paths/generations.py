@@ -1,11 +1,11 @@
 """The keys and tags by which the stored responses of a path or an origin are invalidated.
 
-Each path has a *generation*: a random text that is part of the keys of that path's responses, in all caches. Deleting
-it disowns them, and also the fetches that are running. Its key is in the default cache, so any writer can name it.
+Each path has a *generation*: a random text in the keys of that path's responses, in all caches. Deleting it invalidates
+those responses, and also the running fetches. Its key is in the default cache, so any writer can compute that key.
 
 A generation has a tag for the root, and one for each of the first folders of its path. Folders share tags by a hash,
-because 65,536 invalidated tags cost other caches their values. A generation of 0.14.0 has only the *former tag* of its
-origin, so each drop of a folder takes all of those.
+because 65,536 invalidated tags would make other caches lose their values. A generation of 0.14.0 has only the *former
+tag* of its origin, so dropping any folder invalidates all such generations of that origin.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Paths(NamedTuple):
 
     named: Set[Target]  # the paths that the request or its response names
     implied: Set[Target] = frozenset()  # the other addresses of those paths
-    child: Target | None = None  # the paths above this named one are implied too
+    child: Target | None = None  # one of the named paths, whose parent paths are implied too
 
     def spellings(self) -> set[tuple[str, str]]:
         """Return the origin and the path of each target, with and without a final slash."""
@@ -48,7 +48,7 @@ class Paths(NamedTuple):
 
 
 def cache_of(names: Names) -> bytes:
-    """Return one name for all versions of a cache, as the keys of its generations of 0.14.0 have it."""
+    """Return a cache's name without its versions, as it appears in the keys of its generations from 0.14.0."""
     return without_versions(names.prefix)
 
 
@@ -81,7 +81,7 @@ async def _changes_for(
 ) -> list[Change]:
     """Return the changes that invalidate paths, also in the generations of earlier releases (directory.py).
 
-    `is_changed` ends the adoption of the responses of 0.13.0, whose generations in other caches nobody can name.
+    `is_changed` stops the migration of 0.13.0's responses, because their generations in other caches can't be found.
     """
     node = caller.node
     targets = paths.spellings()
@@ -113,7 +113,7 @@ def dropped_by(url: object) -> Target:
     origin, path = target_of(url.strip())
     if "*" in host:
         raise ValueError('url: only its path can have a wildcard, as in "https://example.com/items/*"')
-    if "*" in path:  # whether the star is a wildcard or a part of the path, the folder above it has all that is meant
+    if "*" in path:  # the folder above the star covers both of its meanings: wildcard and literal character
         path = path.partition("*")[0].rpartition("/")[0].rstrip("/") + "/*"
     return Target(origin, "" if rest in ("", "/") else path)
 

@@ -1,8 +1,8 @@
-"""Asks the engine for the values of `peerage.http`, as a thread, a greenlet or a task.
+"""Looks up and loads the values of `peerage.http` in the engine, from a thread, a greenlet or a task.
 
-They are readonly results, and count as no requests of the application. The cache's options and open transactions don't
-apply to them, so their loads need none of the rules of `_cache/loading`. A cached function that finds one does not
-depend on it, except through `depend_on`.
+The values are readonly results, and their lookups don't count as requests of the application. The cache's options and
+open transactions don't apply to them, so their loads need none of the rules of `_cache/loading`. A cached function that
+reads such a value does not depend on it, except through `depend_on`.
 """
 
 from __future__ import annotations
@@ -80,17 +80,17 @@ class Results:
         return await variation.end_of_run(variation.end_when_called()) if self._is_async else variation.end()
 
     async def start(self) -> None:
-        """Start the node. No request's timeout limits that, or pays for it."""
+        """Start the node. The startup is neither limited by a request's timeout nor subtracted from it."""
         with ignoring(ClosedError):
             if self._is_async:
                 await self.node.aready()
             else:
                 self.node.ready()
 
-    # Questions.
+    # Lookups.
 
     def asker(self) -> Callable[..., Any]:
-        """Return the function that takes this caller's questions. For a task, it returns a coroutine."""
+        """Return the function that runs this caller's lookups. For a task, that function returns a coroutine."""
         node = self.node
         if self._is_async:
             return self._ask_from_loop
@@ -106,7 +106,7 @@ class Results:
             return answered(await asking.ask_from_loop(self.node, question))
 
     def _ask_here(self, *question: Any) -> Any:
-        """A greenlet lets others run even under a database lock, as its request to the upstream would."""
+        """Run a blocking lookup. A greenlet yields even under a database lock, as its upstream request would."""
         if asyncio._get_running_loop() is not None:  # a load may need the loop that this call blocks
             question = *question[:_FLAGS], question[_FLAGS] | NO_WAIT, *question[_FLAGS + 1 :]
             if question[_FLAGS] & LOADS:
@@ -125,7 +125,7 @@ class Results:
             raise
 
     async def read(self, question: Question, said: object) -> object:
-        """Return what `load` does for an answer of the engine that is no Load."""
+        """Convert an answer of the engine, other than a Load, to what `load` returns."""
         flags = question[_FLAGS]
         answer = await self._caller.read(self.terms, question[:2], flags, said, False)
         if type(answer) is Hit:
@@ -134,14 +134,14 @@ class Results:
             return None
         if type(answer) is Failure:
             raise answer.error
-        if answer is Verdict.INCOMPLETE and question[_LABEL] != UNCOUNTED:  # the reader has deleted the remains
+        if answer is Verdict.INCOMPLETE and question[_LABEL] != UNCOUNTED:  # the leftover chunks are deleted
             return await self.load((*question[:_LABEL], UNCOUNTED, *question[_LABEL + 1 :]))
         if answer is not Verdict.UNCACHED:
             raise LoadLostError(UNREADABLE)
         return PASS
 
     async def load(self, question: Question) -> object:
-        """Return a Hit, a Load, PASS for a load whose value goes nowhere, or None for a miss or a skipped load.
+        """Return a Hit, a Load, PASS for a load whose value is not stored, or None for a miss or a skipped load.
 
         Raise the exception of another caller's load, or LoadTimeout."""
         said = await self._ask_from_loop(*question) if self._is_async else self._ask_here(*question)
@@ -182,7 +182,7 @@ class Results:
         return type(answer) is not Hit
 
     async def large_items(self, key: bytes, load: Load, value: object, ttl_s: float) -> list[Item]:
-        """Return the items of a large value, after writing its pieces if it needs any.
+        """Return the items of a large value, after writing its chunks if it needs any.
 
         If no worker can store the value, remove the older value that it replaces.
         """
@@ -208,7 +208,7 @@ class Results:
         """Without peers, drop this process's copy of a key, so that it learns what others have stored in Redis."""
         node = self.node
         if not node.enabled and node.has_redis and node.native.stats()["redis_state"] == REDIS_UP:
-            # A result that is not stored removes the copy; if it reaches anybody, it counts as a miss.
+            # A result with a ttl of 0 removes the copy. If another caller receives that result, it counts as a miss.
             await self.add(key, os.urandom(8).hex().encode(), 0, None, FRESH | HERE)
 
 
