@@ -1,7 +1,7 @@
 """Keeps the table of the whole fleet in one set value, which outlives any worker and takes no room from counters.
 
-Each process merges its own counts into that value by compare-and-swap. The value has a line of JSON, and then the
-fingerprints of the latest different requests, by which a process learns that another one has sent the same before.
+Each process merges its counts into that value by compare-and-swap. The value has a line of JSON, followed by the
+fingerprints of the latest distinct requests. From those, a process learns that another has sent the same request.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ def read(node: Node) -> Table:
 
 
 def answer() -> bytes:
-    """Answer the QUESTION of a reader, once this process has saved its counts."""
+    """Save this process's counts, and then reply to a reader's QUESTION."""
     return OBSERVING if any([save() for save in before_reading]) else b"saved"
 
 

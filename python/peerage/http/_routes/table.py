@@ -1,8 +1,8 @@
 """Counts requests by *route*: an origin, a method, and a path in which `*` stands for a possible token or name.
 
 A segment is shown only if it is a short word of lower-case letters or a version, and its position has had few different
-values. So each origin has a tree of segments. A branch that gets too many values is *crowded* for good, and all its
-children become one:
+values. So each origin has a tree of segments. A branch that gets too many values stays *crowded*, and all its
+children are merged into `*`:
 
     /users/ann/posts, /users/bob/posts, ... /users/zoe/likes    ->    /users/*/posts, /users/*/likes
 
@@ -40,7 +40,7 @@ class Row:
     seconds: float = 0.0
     repeat_seconds: float = 0.0
     obstacles: set[str] = dataclasses.field(default_factory=set)  # what would prevent hits
-    # The seconds of each request that may repeat one of another table, by its fingerprint.
+    # This maps the fingerprint of each request that may repeat a request in another table to its duration in seconds.
     firsts: dict[int, float] = dataclasses.field(default_factory=dict)
 
     def add(self, other: Row) -> None:
