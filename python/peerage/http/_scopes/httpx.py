@@ -41,7 +41,7 @@ def attach(httpx: ModuleType, client: Any, shield: Shield) -> None:
 
 
 class _Wrapper:
-    """Stands for one of the client's transports."""
+    """A proxy for one of the client's transports."""
 
     def __init__(self, httpx: ModuleType, inner: Any, shield: Shield, *, is_async: bool) -> None:
         self.httpx = httpx
@@ -65,7 +65,7 @@ class _Wrapper:
 
     async def handle_async_request(self, request: Any) -> Any:
         if asyncio._get_running_loop() is None:
-            refuse()  # refuse trio before a write is sent that could not invalidate
+            refuse()  # reject trio before sending a write whose invalidation could not run
         transport = self.transport
         if not transport.leads_to_hook:
             return await _Call(self, request).respond()
@@ -133,7 +133,7 @@ class _Call(StreamCall, TransportCall):
 
 @functools.cache
 def _errors_of(httpx: ModuleType) -> Errors:
-    return errors_of(httpx)._replace(unsent=())  # a foreign transport may have tried before
+    return errors_of(httpx)._replace(unsent=())  # a custom transport may have sent an earlier attempt
 
 
 @functools.cache

@@ -35,7 +35,7 @@ def attach(requests: ModuleType, session: Any, shield: Shield) -> None:
 
     def get_shielded_adapter(url: str) -> _Adapter:
         inner = get_adapter(url)
-        return wrappers.of(inner._inner if type(inner) is _Adapter else inner)  # it may have been mounted again
+        return wrappers.of(inner._inner if type(inner) is _Adapter else inner)  # our proxy may have been mounted
 
     close_later = functools.partial(background.closing_later(lambda _: close()), session)
     merge = RememberedSettings(requests, session, original_method(session, "merge_environment_settings"))
@@ -43,7 +43,7 @@ def attach(requests: ModuleType, session: Any, shield: Shield) -> None:
 
 
 class _Adapter:
-    """Stands for one of the session's adapters. Its other attributes are that one's."""
+    """A proxy for one of the session's adapters. It forwards all other attributes to that adapter."""
 
     _requests: ModuleType
     _inner: Any
@@ -69,7 +69,7 @@ class _Adapter:
                 run_to_end(transport.invalidate_unseen(request, response))
         else:
             response = run_to_end(_Call(self, request, options).respond())
-        response.connection = self  # Digest authentication repeats the request through it
+        response.connection = self  # Digest authentication resends the request through this attribute
         return response
 
     async def _send(self, request: Any, options: dict[str, Any]) -> Any:
@@ -91,7 +91,7 @@ class _Content(Body):
             self.is_whole = True
 
     def content(self) -> bytes:
-        return self._response.content or b""  # requests keeps it
+        return self._response.content or b""  # requests caches the content
 
 
 class _Call(TransportCall):

@@ -1,10 +1,10 @@
 """Sends a shielded client's request through its transport, which usually leads to a hook.
 
-A transport with I/O of its own, such as a mock, leads to none. Its requests are covered from above, with a hidden
-route. Only a request shows which kind a foreign transport is:
+A transport that does its own I/O, such as a mock, reaches no hook. Its requests are covered above the transport, with a
+hidden route. Only sending a request shows which kind a custom transport is:
 
-    not known yet       the request takes its turn above. If it reaches a hook, it is cached there
-    has reached one     the hook does everything, also for later transports of its class
+    not known yet       the request enters its throttle above the transport. If it reaches a hook, it is cached there
+    has reached a hook  the hook does everything, also for later transports of its class
     has reached none    as if it were not known yet, also for later transports of a subclass of the library's own
 """
 
@@ -52,12 +52,12 @@ class Transport:
             await invalidate(self.cover.fleets_of(url), changed, None, is_async=self._is_async)
 
     def passage_below_turn(self, url: str) -> Passage:
-        """Return the passage of a request that has already got its turn in the client's throttle."""
+        """Return the scope of a request that has already entered the client's throttle."""
         throttle = self._shield.throttle_of(target_of(url).origin)
         return Passage(self, Cover.of(self._shield, held="" if throttle is None else throttle.name), split_url(url)[3])
 
     def learn(self, *, has_reached: bool) -> None:
-        """Note whether a request has reached a hook, until one has."""
+        """Record whether a request has reached a hook. Once one has, the transport always counts as reaching a hook."""
         self.has_reached = self.leads_to_hook = self.has_reached or has_reached
         if self.has_reached:
             _reaches_hook[self._class] = True
