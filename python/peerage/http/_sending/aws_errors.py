@@ -50,7 +50,7 @@ def error_for(call: Call, message: str, *, is_limit: bool) -> Content | None:
         return None
     if authorization or kind == b"application/json":
         return _json(b"application/json", code, message)
-    # An anonymous request names no service, and is mostly for S3. A parser of JSON takes the code from the header.
+    # An anonymous request names no service, and is usually for S3. A JSON client reads the code from the header.
     return _xml(_S3_XML, "SlowDown" if is_limit else code, message)
 
 

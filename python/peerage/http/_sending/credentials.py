@@ -1,6 +1,6 @@
-"""Says whose pause a request obeys. That is the part of its credentials which stays the same from request to request.
+"""Decides which credentials a pause applies to. It uses only the part that stays the same from request to request.
 
-None of this is in a key. A mistake here pauses too many callers or too few, but gives nobody another's response.
+None of this is in a cache key. A mistake here pauses too many or too few callers, but never leaks a response.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _JWT = re.compile(rb"eyJ[\w-]*\.(eyJ[\w-]*)\.[\w-]*")
 _CLAIMS_OF_ONE_REQUEST = {"exp", "iat", "jti", "nbf", "nonce", "qsh", "uri", "uris"}
 _ENDS_COOKIE = re.compile(rb";\s*(max-age=(0|-)|expires=[^;]*\b1970\b)", re.IGNORECASE)
 _KEY_HEADER = re.compile(rb"(api[-_]?key|subscription[-_]key|token)$")
-# These tokens change with each request, or say nothing of whose limit it is. That of AWS belongs to the signature.
+# These tokens change with each request, or don't identify whose limit applies. AWS's token belongs to the signature.
 _OTHER_TOKEN = re.compile(
     rb"csrf|xsrf|forgery|verification|captcha|turnstile|continuation|idempoten|^x-amz-security-token$"
     rb"|(^|[-_])(next|nextpage|page|paging|pagination|cursor|scroll|sync|resume|client|request|trace|lock)[-_]?token$"
@@ -33,7 +33,7 @@ _KEY_PARAMETER = re.compile(
     r"key|token|appid|.*((api|app|access|auth|subscription)[-_]?key|(api|access|auth|private)[-_]?token)", re.IGNORECASE
 )
 
-Holder = tuple[object, ...]  # it is empty for a request without credentials
+Holder = tuple[object, ...]  # identifies a set of credentials; empty for a request without any
 
 
 class Credentials:
@@ -47,10 +47,10 @@ class Credentials:
         self.holder = self._holder_with(self._cookies)
 
     def holders_after(self, headers: Headers) -> set[Holder]:
-        """Return each holder that this client may be after a response with these headers.
+        """Return each set of credentials that this client may have after a response with these headers.
 
-        The client's jar may take none of the response's cookies, those that it has sent already, or all. One
-        visitor whose cookies end does not pause everybody who has none.
+        The client's jar may accept none of the response's cookies, only those whose names it has sent, or all. A
+        visitor whose cookies are deleted does not pause all visitors without cookies.
         """
         lines = [value for name, value in headers if name == b"set-cookie"]
         kept = dict(self._cookies)
@@ -92,7 +92,7 @@ def _cookie_of(pair: bytes) -> tuple[bytes, bytes]:
 
 
 def _signer_of(header: bytes) -> object:
-    """Return a token as it is, and of a signature only who has made it."""
+    """Return a token unchanged. For a signature, return only what identifies the signer."""
     scheme, _, rest = header.partition(b" ")
     if token := _JWT.fullmatch(rest or scheme):
         with ignoring(ValueError, RecursionError):

@@ -26,7 +26,7 @@ from .streams import Stream
 from .throttling import Limits
 
 READ_AHEAD_S = 1.0
-GLANCE_S = 0.05  # a body without a length that ends in this time is no stream, so it holds no slot while it is unread
+GLANCE_S = 0.05  # a body of unknown length that ends within this time is not a stream, and holds no slot while unread
 
 _VERDICTS = NEITHER, SUCCEEDED, FAILED  # by `enum http_verdict`
 
@@ -35,12 +35,12 @@ class Fetch(Limits):
     """The latest request that a call has sent. It ends with a `refusal`, or else a response, an `error` or both."""
 
     refusal: ThrottledError | None = None
-    refused_by = ""  # the name of that throttle
+    refused_by = ""  # the name of the throttle that has refused the request
     error: Exception | None = None
     is_limited = False  # the response is a rate limit, whichever status carries it
     is_declared = False  # the option `failed` has returned true for the response
-    _has_spent_window = False  # the option `failed` may take the response for a limit
-    _early_pause: Pause | None = None  # the one that the headers have begun
+    _has_spent_window = False  # the headers show an exhausted limit, so the option `failed` may declare a rate limit
+    _early_pause: Pause | None = None  # the pause that the headers have begun, before the body was read
 
     def forget_fetch(self) -> None:
         """Prepare for a further request."""
@@ -67,14 +67,14 @@ class Fetch(Limits):
         return fault.value, isinstance(error, call.errors.unsent), fault is Fault.UPSTREAM and self._is_cut_short()
 
     def _is_cut_short(self) -> bool:
-        """Return whether a wait has left the request too little time, while the upstream may be well."""
+        """Return whether a wait has left the request too little time, although the upstream may be healthy."""
         call = self.call
         timeout_s = call.capped_s(call.read_timeout_s)
         if call.has_queued_in_pool and timeout_s and isinstance(self.error, asyncio.TimeoutError):
             return self.have_succeeded_within(2 * timeout_s)
         if not timeout_s or not call.head_timeout_s or call.head_timeout_s == timeout_s:
             return False
-        if time.time() - call.sent_at <= call.head_timeout_s / 2:  # it was no timeout
+        if time.time() - call.sent_at <= call.head_timeout_s / 2:  # the error came too early for a timeout
             return False
         return call.is_repeat if call.has_awaited_fetch else self.have_succeeded_within(2 * timeout_s)
 
@@ -83,7 +83,7 @@ class Fetch(Limits):
         return self.refusal or self.error, self.refusal is not None, self.is_limited, self.is_declared
 
     def failure_name(self) -> str:
-        """Return what has gone wrong, for the log and the monitors. It has nothing of the request."""
+        """Return what has gone wrong, for the log and the monitors. It contains nothing from the request."""
         if self.is_declared:
             return "a declared failure"
         if self.error is not None:
@@ -93,14 +93,14 @@ class Fetch(Limits):
     # Pauses.
 
     async def heed_head(self) -> tuple[bool, bool]:
-        """Begin a pause that the headers ask for. Return whether they show a limit, and whether the body may."""
+        """Begin a pause that the headers ask for. Return whether they show a limit, and whether the body might."""
         status = self.call.status
         headers = self.headers
         self.is_limited = is_limit(status, headers)
         has_predicate = any(turn.has_predicate for turn in self.turns)
         self._has_spent_window = has_predicate and any(each.is_spent for each in windows_of(headers))
         may_state_limit = self._has_spent_window or stated_limits.may_be_stated(self.call, status, headers)
-        # Only the body tells one key's limit from an outage, and AWS's throttling from other limits.
+        # Only the body distinguishes one API key's limit from an outage, and AWS's throttling from other limits.
         if not (may_state_limit and (status >= 500 or is_of_sdk(self.call))):
             self._early_pause = pause_of(status, headers)
             await self.obey(self._early_pause, headers)
@@ -121,7 +121,7 @@ class Fetch(Limits):
     # The body.
 
     async def read(self, length: int | None, bytes_max: int | None, needs_content: bool, is_short: bool) -> Any:
-        """Wait for as much of the body as its caller allows. An error in it is left for that caller to meet."""
+        """Wait for as much of the body as the caller allows. If reading fails, the caller gets that error later."""
         call = self.call
         body = call.incoming
         if call.sending is not None:
@@ -142,10 +142,10 @@ class Fetch(Limits):
         return body.is_whole, body.content() if body.is_whole and needs_content else None, body.bytes_ahead, None
 
     async def note_progress(self) -> None:
-        """Hear that the body is about to be awaited. Only a read may have waiters to tell."""
+        """Do nothing before a wait for the body. `Waiter` overrides this, because only a read may have waiters."""
 
     def follow(self) -> None:
-        """Let the flowing body hold the request's slots."""
+        """Let the streaming body hold the request's slots."""
         Stream(Limits(self.call), self.headers).follow(self.call.incoming)
 
     async def end_turns(self, verdict: int, is_aborted: bool, refunds: bool, settles: bool) -> None:

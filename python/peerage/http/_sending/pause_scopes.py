@@ -47,14 +47,14 @@ class Scopes:
         return names + [of_scope(self._all_routes, mark, route) for mark in (ROUTE_MARK, BUCKET_MARK)]
 
     def paused_by(self, pause: Pause, headers: Headers) -> Iterator[tuple[str, str | float | None]]:
-        """Yield each throttle that a response pauses, and for how long. Begin each pause before taking the next."""
+        """Yield each throttle that a response pauses, with the duration. Begin each pause before taking the next."""
         holders = self._credentials.holders_after(headers)
         bucket = bucket_of(headers)
-        # A worker of 0.14.0 knows no routes, and no pause for the requests without credentials alone.
+        # A worker of 0.14.0 supports no pause for a single route, and none for only the requests without credentials.
         is_mixed = _native.has_former_release(self._node.native)
         if pause.is_for_all or (is_mixed and not self._credentials.holder):
             yield self._parts.outage_name, pause.duration
-        elif is_mixed or self._parts.outer or len(holders) > 1:  # with ever new cookies, no routes would add up
+        elif is_mixed or self._parts.outer or len(holders) > 1:  # if cookies keep changing, routes never add up
             for holder in holders:
                 digest = keyed_digest(self._node, (self._parts.declared.name, holder))
                 _reports.note_limits(self._name_of(holder), {}).holder = digest[:DIGEST_CHARS].decode()
@@ -71,7 +71,7 @@ class Scopes:
         return of_credentials(name, keyed_digest(self._node, (name, holder)))
 
     def _route_digest(self) -> str:
-        """Digest the method and the URL without its query. AWS has one URL for many operations, so add that too."""
+        """Digest the method, the URL without its query, and the AWS operation, since many operations share one URL."""
         call = self._call
         action = _ACTION_OF_AWS.match(call.body or b"")
         operation = value_of(call.headers, b"x-amz-target") or (action and action[0])

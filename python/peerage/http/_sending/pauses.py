@@ -13,7 +13,7 @@ from ..._monitoring.diagnosis.internal import RETRY_AFTER
 from ..._throttles import _retry_after
 
 LEAST_S = 1.0  # the pause for a limit that states no time, or whose reset has passed by our clock
-UNTIMED = 0.0  # a limit in a body that starts a pause only if a header states a time
+UNTIMED = 0.0  # marks a limit in a body, which starts a pause only if a header states a time
 _HEADERS_OF_MILLISECONDS = "retry-after-ms", "x-ms-retry-after-ms", "x-amz-retry-after"  # OpenAI, Azure and AWS
 _MILLISECONDS = re.compile(r"[0-9]{1,11}(\.[0-9]+)?")
 _RFC_3339 = re.compile(r"([0-9-]{10}T[0-9:]{5,8})(?:\.[0-9]+)?(Z|[+-][0-9:]{5})")
@@ -30,7 +30,7 @@ def pause_of(
 ) -> Pause | None:
     """Return the pause that a response asks for, or None.
 
-    `stated_s` is that of a limit in its body, and `is_declared` says that the option `failed` has named it."""
+    `stated_s` is the pause for a limit in the body. `is_declared` means that the option `failed` has returned true."""
     is_limited = stated_s is not None or is_limit(status, headers)
     is_outage = status >= 500 and not is_limited
     if not (is_limited or is_outage or is_declared):
@@ -58,7 +58,7 @@ def pause_of(
 def bucket_of(headers: Headers) -> str:
     """Return the name of the limit that has refused a request, as GitHub and Discord send it, or an empty text.
 
-    GitHub also names a bucket with calls left, when its secondary limit refuses. That limit is for the whole token."""
+    When GitHub's secondary limit refuses, it names a bucket with calls left. That limit applies to the whole token."""
     if any(window.is_spent for window in windows_of(headers)) and (bucket := text_of(headers, "x-ratelimit-resource")):
         return bucket
     return "" if text_of(headers, "x-ratelimit-global").lower() == "true" else text_of(headers, "x-ratelimit-bucket")

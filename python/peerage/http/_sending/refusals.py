@@ -1,6 +1,6 @@
 """The response for a request that a throttle has refused.
 
-SDKs wait out its `Retry-After`, but would give up on an exception.
+A refusal is a response, because SDKs retry after its `Retry-After`, but would give up on an exception.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Lets a flowing body hold its request's slots, and settles its cost when it ends.
+"""Lets a streaming body hold its request's throttle slots, and settles the request's cost when the body ends.
 
     what happens to the body          the circuit breaker counts    `used` is asked
     it ends, or is closed after       a success                     yes
@@ -31,11 +31,11 @@ from .throttling import Limits
 
 IDLE_S = 60.0
 CHECK_EVERY_S = 1.0
-KEPT_BYTES_MAX = 8_000_000  # the most bytes that are kept for `used` of a body that is no event stream
+KEPT_BYTES_MAX = 8_000_000  # the most bytes kept for the option `used`, unless the body is an event stream
 
 
 class Stream(Watcher):
-    """The slots of one flowing body, and what `used` will see of that body."""
+    """Holds the slots of one streaming body, and the part of that body that the option `used` will see."""
 
     _is_open = False
 

@@ -1,9 +1,9 @@
-"""Waits out a request's pauses, books its cost, and obeys the pauses that its response asks for.
+"""Waits out a request's pauses, charges its cost, and obeys the pauses that its response asks for.
 
 native/binding/http_turns.c enters the throttles, and leaves them after a plain success.
 
-A pause for credentials or for a model is a throttle of its own (pause_scopes.py). A request enters such a throttle
-only while this worker's copy says that it is paused. Most of the time nothing is paused, and nobody needs those names.
+A pause for credentials or for a model is a throttle of its own (pause_scopes.py). A request enters such a throttle only
+while this worker's copy says that it is paused. Usually nothing is paused, so the names need not be computed.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class Limits:
             _waits.prepare(turn.parts.node)
 
     def costs_of(self, turn: Turn) -> tuple[int, ...]:
-        """Return the estimate for each gate."""
+        """Return the estimated cost for each of the turn's throttles."""
         estimate = turn.options.cost
         cost = None if estimate is None else estimate.ask(RequestView(self.call), None)
         return tuple(PLAIN_COST if (each := _bounded(cost, gate.throttle)) is None else each for gate in turn.gates)
@@ -54,7 +54,7 @@ class Limits:
         await self._pass(turn, self._scopes(turn).obeyed(), until)
 
     async def keeps_slots(self, turn: Turn, until: float) -> bool:
-        """Give the turn's slots back if a pause has begun meanwhile that the request can still wait out."""
+        """Return whether the turn keeps its slots. Free them if a pause has begun that the request can wait out."""
         try:
             await self._pass(
                 turn, [name for name in self._scopes(turn).obeyed() if name != turn.name], time.monotonic()
@@ -80,20 +80,20 @@ class Limits:
     def _scopes(self, turn: Turn) -> Scopes:
         return Scopes(turn.parts, self.call, Credentials(self.call, turn.options))
 
-    # Costs. Book them before `leave`.
+    # Costs. Charge them before `leave`.
 
     @property
     def settles(self) -> bool:
         return any(turn.settles for turn in self.turns)
 
     def settle(self, response: ResponseView) -> None:
-        """Book what the option `used` says."""
+        """Charge the cost that the option `used` returns."""
         for turn in self.turns:
             if turn.settles and turn.options.used is not None:
                 self._settle(turn, turn.options.used.ask(response, None))
 
     def refund(self) -> None:
-        """Book that the request has cost nothing, because it was never sent."""
+        """Set the request's cost to 0, because it was never sent."""
         for turn in self.turns:
             self._settle(turn, 0)
 
@@ -121,7 +121,7 @@ class Limits:
             slot.leave_nowait(reported)
 
     def _take_slots(self, outcome: int, kept: int) -> Iterator[tuple[Gate, _slots.Slot, int]]:
-        """Yield the slots from the last one on, each with the outcome to report. Another thread may take some."""
+        """Pop and yield the slots in reverse order, each with the outcome to report. Another thread may pop some."""
         slots = self.call.slots
         while len(slots) > kept:
             try:
@@ -159,6 +159,6 @@ class Limits:
 
 
 def _bounded(cost: int | None, throttle: Throttle) -> int | None:
-    """Return a cost as at most the whole quota, so that one call leaves a debt of at most one period."""
+    """Cap a cost at the whole quota, so that one call overdraws the quota by at most one period."""
     quota = _slots.quota_of(throttle)
     return min(cost, quota) if cost is not None and quota else None

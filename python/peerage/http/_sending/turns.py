@@ -1,4 +1,4 @@
-"""Derives from a declared throttle those that one request must pass, so that a partial failure stays partial.
+"""Derives the throttles that a request must pass from the declared throttle, so that a partial failure stays partial.
 
     request                 enters, in this order       counts for the breaker of       a pause for all stops
     to a model              model, (path,) declared     the model                       the model
@@ -32,7 +32,7 @@ BREAKERS_REMEMBERED = 1024
 
 
 class Parts:
-    """The throttles of one request. Its `own` is the narrowest, and has its circuit breaker and its `wait`."""
+    """The throttles of one request. `own` is the narrowest, and provides the request's circuit breaker and `wait`."""
 
     def __init__(self, declared: Throttle, pattern: ThrottlePattern | None, model: str | None) -> None:
         self.declared = declared
@@ -60,7 +60,7 @@ class Gate(NamedTuple):
 
     throttle: Throttle
     has_breaker: bool
-    is_spared: bool  # its breaker belongs to other requests, so not even a success may reach it
+    is_spared: bool  # its breaker counts other requests, so not even a success is reported to it
     is_limited: bool  # its turn has limits, so leaving may have to wait for the decider
     succeeded_at: list[float] | None  # when this process has last counted a success for its breaker
 
@@ -71,8 +71,8 @@ class Turn(NamedTuple):
     gates: tuple[Gate, ...]
     native: _native.Node
     is_prepared: Callable[[], bool]
-    wait_s: float  # for all its queues together
-    has_limits: bool  # without any, a stream needs no slot
+    wait_s: float  # the longest total wait in all its queues
+    has_limits: bool  # without limits, a stream needs no slot
     is_scarce: bool  # a repeated fetch would take a slot, a turn or a part of a quota
     is_priced: bool
     settles: bool
@@ -89,7 +89,7 @@ def turn_in(parts: Parts, options: Options) -> Turn:
     succeeded_at = _last_success(parts.own.name) if "failures" in limits else None
     is_priced = options.is_priced and "quota" in limits
     settles = is_priced and options.used is not None
-    # Only a function's throttle is not checked in advance.
+    # Only a throttle that a function returns can get here unchecked.
     if options.is_priced and not is_priced and not options.throttle_patterns:
         warn_once("cost= and used= count nothing for a throttle without a quota, and throttle= has returned one")
     return Turn(
@@ -124,7 +124,7 @@ def _last_success(_breaker: str) -> list[float]:
 
 
 def part_of(declared: Throttle, pattern: ThrottlePattern | None, model: str | None) -> Throttle:
-    """Return the throttle of a model or a path. All models under a path share its limits, so they get none of those."""
+    """Return the throttle of a model or a path. All models under a path share its limits, and get no copy of them."""
     path = None if pattern is None else pattern.path
     limits = _slots.inherited_options(declared)
     if pattern is not None:

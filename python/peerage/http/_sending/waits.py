@@ -1,6 +1,6 @@
 """Decides how long a request waits until the fleet has its *news*: an invalidation, or the beginning of a pause.
 
-That has no limit, unless the library itself would cancel a request that the upstream has answered.
+That wait has no limit, unless the library itself would cancel a request that the upstream has answered.
 native/core/http/waits.h divides the read timeout among all other waits.
 """
 
@@ -15,18 +15,18 @@ from typing import Any
 from ..._node.node import Node
 from .._model.calls import Call
 
-FLEET_SHARE = 1 / 4  # these three are as in waits.h
+FLEET_SHARE = 1 / 4  # these three constants match native/core/http/waits.h and waits.c
 QUEUE_SHARE = 3 / 4
 LOOKUP_S_MIN = 0.1
-PEER_TIMEOUT_S = 0.25  # the default of that setting
-NEWS_ROUNDS = 2  # one reaches the key's owner, and one the holders of its copies
-TOTAL_RESERVE = 1 / 10  # the part of a total timeout that news leaves to its caller
+PEER_TIMEOUT_S = 0.25  # the default of the setting `timeout`
+NEWS_ROUNDS = 2  # one round trip reaches the key's owner, and a second the holders of its copies
+TOTAL_RESERVE = 1 / 10  # the part of a total timeout that this wait leaves to the caller
 
 _tasks: set[asyncio.Task[object]] = set()  # a loop refers to its tasks only weakly
 
 
 def news_s(call: Call) -> float | None:
-    """Return for how long a call may wait until the fleet has its news. None: nothing would cancel it."""
+    """Return how long a call may wait for the fleet to confirm its update, or None if no timeout would cancel it."""
     if call.total is None:
         return None
     left_s = call.total.ends_at - time.monotonic()
@@ -34,7 +34,7 @@ def news_s(call: Call) -> float | None:
 
 
 def healthy_s(node: Node) -> float:
-    """Return the time within which a healthy fleet has a node's news."""
+    """Return the time within which a healthy fleet confirms a node's update."""
     return NEWS_ROUNDS * float(node.settings.get("timeout") or PEER_TIMEOUT_S)
 
 
@@ -51,7 +51,7 @@ def counted(call: Call) -> Iterator[None]:
 async def tell(news: Coroutine[Any, Any, object], wait_s: float | None, *, is_async: bool) -> bool:
     """Run a coroutine that tells the fleet something, and return whether it has ended within `wait_s`.
 
-    A sync caller always waits to the end. For an async one it runs in a task, which outlasts a cancellation."""
+    A sync caller always waits to the end. An async caller runs the coroutine in a task that survives cancellation."""
     if not is_async:
         await news
         return True
