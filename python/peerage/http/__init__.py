@@ -4,10 +4,10 @@
 
     peerage.http.upstream("https://api.github.com", ttl={"/repos/*": "1m"}, stale="1h", throttle={"failures": 10})
 
-Each entry of this map imports only those below it, and pyproject.toml has that contract. A folder's `__init__.py` lists
-its files.
+Each module or folder in this list imports only those below it, and pyproject.toml has that import contract. A folder's
+`__init__.py` lists its files.
 
-- `_file/`: the file of `PEER_UPSTREAMS`, whose tables are calls of `upstream`
+- `_file/`: applies the TOML file in `PEER_UPSTREAMS`, each of whose tables is a call of `upstream`
 - `_observing/`: counts the requests of a program by route
 - `_shield.py` and `_upstreams.py`: the public calls that cover requests, which check their arguments
 - `_dropping.py`: the public call that removes responses
@@ -16,8 +16,8 @@ its files.
 - `_registry.py`: finds the shield of a request's client, and that of its origin
 - `_dispatch.py`: says which caches and throttles apply to a request
 - `_shield_settings.py`: the cache, the options and the throttle that one public call has set
-- `_caching/`: the waits and the rare rules of the cache
-- `_sending/`: those of a fetch and its throttles
+- `_caching/`: the cache's waits and its rarely needed rules
+- `_sending/`: the waits and rarely needed rules of a fetch and its throttles
 - `_keys/`: decides who may get whose response
 - `_paths/`: the generations by which responses are invalidated, and the lookups in the cache
 - `_routes/`: the counts of observed requests, which `peerage upstreams` shows
@@ -25,9 +25,9 @@ its files.
 - `_model/`: the records and rules that all share, without I/O
 - `_patches.py`: describes the hooks for the log and `peerage doctor`
 
-The *exchange* in native/core/http decides each request, and the *driver* in native/binding carries its steps out. It
-calls Python to send, to wait, and for rare rules. Those are written once, as coroutines that never suspend for a sync
-client.
+The *exchange* in native/core/http decides how each request is handled, and the *driver* in native/binding runs its
+steps. The driver calls Python to send, to wait, and for rare rules. Each such step is written once, as a coroutine that
+never suspends for a sync client.
 """
 
 from . import _patches  # noqa: F401

@@ -1,4 +1,4 @@
-"""Says which caches and throttles apply to a request. native/binding/http_requests.c finds its role from that."""
+"""Says which caches and throttles apply to a request. native/binding/http_requests.c derives the request's role."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from ._shield_settings import Shield
 
 
 class Cover(NamedTuple):
-    """All that applies to one request: its client's shield, then that of its named origin. It has at least one.
+    """The shields that apply to one request: the client's, then the named origin's. There is at least one.
 
     The first cache among them answers a read, and each throttle is entered once."""
 
     shields: tuple[Shield, ...]
-    held: str  # the name of a throttle in which the request has its turn already
-    turns: dict[str | None, tuple[Turn, ...]]  # by the model, if they depend on nothing else
+    held: str  # the name of a throttle that the request has already entered
+    turns: dict[str | None, tuple[Turn, ...]]  # cached by model, if the turns depend on nothing else
 
     @classmethod
     def of(cls, *shields: Shield, held: str = "") -> Cover:

@@ -1,4 +1,4 @@
-"""`drop`, which removes stored responses at the application's request."""
+"""Defines `drop`, which removes stored responses at the application's request."""
 
 from __future__ import annotations
 

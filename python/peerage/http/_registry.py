@@ -22,13 +22,13 @@ from ._dispatch import Cover
 from ._shield_settings import Shield
 
 HOSTS_REMEMBERED = 1024
-UNNAMED_MIN = 20  # a worker that has not joined after this many lookups of other origins logs that
+UNNAMED_MIN = 20  # a worker logs a warning if it has not joined after this many lookups of other origins
 
 
 class Scope:
     """One request of a shielded client, on its way through that client's transport to a hook.
 
-    The transport may also send requests of its own, as for a token. Only one for the same path is the client's."""
+    The transport may also send its own requests, as for a token. Only a request for the same path is the client's."""
 
     __slots__ = ("cover", "has_others", "is_reached", "target")
 
@@ -48,7 +48,7 @@ scope: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("peerage.ht
 before_naming: list[Callable[[str], None]] = []  # each gets an origin that is about to be named, and may refuse it
 
 _named: dict[str, _Named] = {}  # by origin, which may have a wildcard
-_nodes: set[Node] = set()  # those of the named origins
+_nodes: set[Node] = set()  # the nodes of the named origins
 _lock = threading.Lock()
 
 
@@ -71,7 +71,7 @@ def _forget_hosts() -> None:
 
 
 def _find_before_start(lookups: Iterator[int], scheme: str, host: str, port: int | None) -> _Named | None:
-    """Call `_find` in a worker that only a covered request may start. No monitor could show that none comes."""
+    """Call `_find` in an unstarted worker, and warn if no covered request comes to start it. No monitor shows that."""
     global _remembered
     named = _find(scheme, host, port)
     if named is not None or next(lookups) == UNNAMED_MIN:
@@ -122,7 +122,7 @@ def is_started() -> bool:
 async def start_for(scheme: str, host: str, port: int | None) -> None:
     """Start the node of a host's upstream, if it has one."""
     if (named := _remembered(scheme, host, port)) is not None:
-        with ignoring(Error, OSError):  # the request meets that error again
+        with ignoring(Error, OSError):  # the request itself hits that error again
             await named.cover.shields[0].stores[True].start()
 
 

@@ -1,4 +1,4 @@
-"""`shield`, which checks its arguments and makes a scope around the requests of one client."""
+"""Defines `shield`, which checks its arguments and makes a scope around the requests of one client."""
 
 from __future__ import annotations
 

@@ -35,20 +35,20 @@ class Site(NamedTuple):
 
     counts: Origin
     label: bytes
-    tag: bytes  # all tags of its generations begin with this one
+    tag: bytes  # the prefix of all tags of the origin's generations
     list_key: bytes
-    bit: int  # in that list
+    bit: int  # the origin's bit in the list under `list_key`
 
 
 class Shield(Front):
-    """What is added to the requests of one client, or to those for one origin.
+    """The caching and throttling that apply to the requests of one client, or to the requests for one origin.
 
-    The driver in native/binding has the options, and calls the methods here when a trigger says that they may apply."""
+    The driver in native/binding holds the options, and calls a method here only if its own check shows a need."""
 
     def __init__(self, cache: Cache | None, options: Options, throttle: ThrottleOption) -> None:
         self.options = options
         self.keys = request_keys.Keys(options, "" if cache is None else cache.name)
-        # The stores, by whether the caller is async.
+        # The first store serves sync callers, and the second one async callers.
         self.stores = tuple(Store(cache, is_async=each) for each in (False, True)) if cache is not None else ()
         self.has_one_throttle = not callable(throttle) and not options.throttle_patterns
         self.context_for = self.keys.context_for
@@ -108,13 +108,13 @@ class Shield(Front):
         assert self.options.ttl_function is not None
         return 0.0 if call.body is None else self.options.ttl_function.ask(RequestView(call), 0.0)
 
-    # Its key.
+    # The request's key.
 
     note_login = staticmethod(unshared_origins.note_login)
     headers_by_secret = staticmethod(aws_signatures.by_secret)
     digest_of_body = staticmethod(request_keys.digest_of_body)
 
-    # Its throttles.
+    # The request's throttles.
 
     def throttle_of(self, origin: str) -> Throttle | None:
         if self._throttle is None or isinstance(self._throttle, Throttle):

@@ -1,4 +1,4 @@
-"""`upstream`, which checks its arguments and names an origin for all clients of the process."""
+"""Defines `upstream`, which checks its arguments and names an origin for all clients of the process."""
 
 from __future__ import annotations
 
@@ -127,7 +127,7 @@ def upstream(
 
 
 def checked_origin(origin: object) -> str:
-    """Return an origin in its one spelling, or raise TypeError or ValueError."""
+    """Return an origin in its canonical form, or raise TypeError or ValueError."""
     if not isinstance(origin, str):
         raise TypeError(f'origin: a str such as "https://api.example.com", not {checks.kind(origin)}')
     scheme, host, port, _ = split_url(origin)
@@ -142,7 +142,7 @@ def checked_origin(origin: object) -> str:
 
 
 def _throttle_for(name: str, cache: Cache, throttle: Any, options: Options) -> ThrottleOption:
-    """Return the option `throttle` as `shield` takes it. A dict gives each origin a throttle with its name."""
+    """Return the option `throttle` as `shield` takes it. A dict creates one throttle per origin, named after it."""
     if not isinstance(throttle, Mapping):
         check_throttle(throttle, "a dict of its arguments, ")
         if isinstance(throttle, Throttle):
