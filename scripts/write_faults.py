@@ -12,7 +12,7 @@ In the end, the simulator's checker judges the history of every key.
 
 With `--disks`, each host keeps a journal, and `kill-hosts` kills all workers at once.
 `torn-write` kills a worker in the middle of a write, and needs a C compiler. `--old-workers` runs some workers on
-0.7.0, which promises less about such a crash. So in a mixed fleet they write and are killed, but only new workers read.
+the last release. In such a mixed fleet they write and are killed, but only new workers read.
 The hosts are network namespaces, so it needs root, ip and nft. Several runs can run concurrently. All hosts share one
 clock, and no fault reaches the horizon: `peerage-sim --writes` covers skew and long absences.
 The server is the first redis-server or valkey-server in PATH.

@@ -16,17 +16,15 @@ import math
 from typing import TYPE_CHECKING, Any
 
 from .._base.durations import BOUNDED_S_MAX
-from .._base.greenlets import run_to_end
 from . import _arguments, _waits
 from ._block import FAILED, NEITHER, SUCCEEDED, Block
 from ._throttle import PLAIN_COST
 
 if TYPE_CHECKING:
     from .. import _native
-    from .._base.durations import Seconds
     from ._throttle import Throttle
 
-__all__ = ["FAILED", "NEITHER", "SUCCEEDED", "Slot", "aenter", "apause", "enter", "pause"]
+__all__ = ["FAILED", "NEITHER", "SUCCEEDED", "Slot", "aenter", "enter"]
 
 
 class Slot:
@@ -87,18 +85,16 @@ def _terms_of(throttle: Throttle, cost: int | None, wait_s: float | None) -> tup
     return wait_ms, PLAIN_COST if cost is None else throttle.turn(cost).cost
 
 
-def enter(
-    throttle: Throttle, cost: int | None = None, wait_s: float | None = None, *, has_breaker: bool = True
-) -> Slot:
+def enter(throttle: Throttle, cost: int | None = None, wait_s: float | None = None) -> Slot:
     """Wait for the caller's turn, or raise ThrottledError. A `cost` is as for `Throttle.turn`, so it needs a quota.
 
-    `wait_s` replaces the throttle's `wait`. If `has_breaker` is false, an open circuit breaker is ignored."""
+    `wait_s` replaces the throttle's `wait`."""
     terms = _terms_of(throttle, cost, wait_s)
     if not _waits.is_prepared(throttle._node):
         _waits.prepare(throttle._node)
     ticket = None
     try:
-        ticket = throttle._enqueue_slot(*terms, has_breaker)
+        ticket = throttle._enqueue_slot(*terms, True)
         if throttle._claim(ticket) is not True:
             throttle._wait_for_turn(ticket)
         return Slot(throttle, ticket)
@@ -108,16 +104,14 @@ def enter(
         raise
 
 
-async def aenter(
-    throttle: Throttle, cost: int | None = None, wait_s: float | None = None, *, has_breaker: bool = True
-) -> Slot:
+async def aenter(throttle: Throttle, cost: int | None = None, wait_s: float | None = None) -> Slot:
     """Wait for the caller's turn on an event loop, as `enter` does in a thread."""
     terms = _terms_of(throttle, cost, wait_s)
     if not _waits.is_prepared(throttle._node):
         await _waits.aprepare(throttle._node)
     ticket = None
     try:
-        ticket = throttle._enqueue_slot(*terms, has_breaker)
+        ticket = throttle._enqueue_slot(*terms, True)
         if throttle._claim(ticket) is not True:
             await throttle._await_turn(ticket)
         return Slot(throttle, ticket)
@@ -125,16 +119,6 @@ async def aenter(
         if ticket is not None:
             throttle._abandon(ticket)
         raise
-
-
-def pause(throttle: Throttle, duration: Seconds | bytes | None, cause: str) -> None:
-    """Pause a throttle as `Throttle.pause` does. The monitors show `cause` in place of the caller's file and line."""
-    run_to_end(throttle._pause_for(duration, cause, is_async=False))
-
-
-async def apause(throttle: Throttle, duration: Seconds | bytes | None, cause: str) -> None:
-    """Pause a throttle from an event loop, as `pause` does from a thread."""
-    await throttle._pause_for(duration, cause, is_async=True)
 
 
 def quota_of(throttle: Throttle) -> int:

@@ -11,7 +11,7 @@ from ..._adapters.http.headers import Headers, value_of
 from ..._base.interruptions import expected
 
 DECODED_BYTES_MAX = 100_000_000
-_STEP_BYTES = 4096  # the size is checked after each step, so that a small body can't fill the memory
+_STEP_BYTES = 4096  # the size is checked after each step. That bounds gzip, but brotli can expand much further
 _GZIP_OR_ZLIB = 47
 
 # A client offers a coding only if it has imported one of these modules. Each module maps to its decompressor class.

@@ -39,10 +39,7 @@ class Limits:
     # Entering.
 
     async def prepare(self, turn: Turn) -> None:
-        if self.call.is_async:
-            await _waits.aprepare(turn.parts.node)
-        else:
-            _waits.prepare(turn.parts.node)
+        await _waits.aprepare(turn.parts.node, is_async=self.call.is_async)
 
     def costs_of(self, turn: Turn) -> tuple[int, ...]:
         """Return the estimated cost for each of the turn's throttles."""
@@ -152,10 +149,7 @@ class Limits:
         for name, duration in self._scopes(turn).paused_by(pause, headers):
             throttle = new_throttle(turn.parts.node, name, rest=turn.parts.own._rest_ms / 1000)
             with ignoring(Error):
-                if self.call.is_async:
-                    await _slots.apause(throttle, duration, pause.cause)
-                else:
-                    _slots.pause(throttle, duration, pause.cause)
+                await throttle._pause_for(duration, pause.cause, is_async=self.call.is_async)
 
 
 def _bounded(cost: int | None, throttle: Throttle) -> int | None:
