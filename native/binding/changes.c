@@ -168,10 +168,11 @@ static bool read_name(PyObject *place, struct peerage_ask *name)
 int changes_read(PyObject *args, struct peerage_changes *out)
 {
     PyObject *places, *values;
-    int quiet = false, hasty = false;
+    int quiet = false, hasty = false, of_results = false;
     unsigned timeout_ms = 0;
 
-    if (!PyArg_ParseTuple(args, "O!O!|ppI", &PyList_Type, &places, &PyList_Type, &values, &quiet, &hasty, &timeout_ms))
+    if (!PyArg_ParseTuple(args, "O!O!|ppIp", &PyList_Type, &places, &PyList_Type, &values, &quiet, &hasty, &timeout_ms,
+                          &of_results))
         return -1;
     size_t count = (size_t)PyList_GET_SIZE(places), sets = (size_t)PyList_GET_SIZE(values);
     if (!count || count > UINT_MAX || (sets && sets != count)) {
@@ -184,7 +185,8 @@ int changes_read(PyObject *args, struct peerage_changes *out)
     bool read = names && (items || !sets);
     *out = (struct peerage_changes){names, items, (unsigned)count};
     if (read)
-        *names = (struct peerage_ask){.flags = flags_of(quiet, hasty), .timeout_ms = timeout_ms};
+        *names = (struct peerage_ask){.flags = flags_of(quiet, hasty) | (of_results ? PEERAGE_RESULT : 0u),
+                                      .timeout_ms = timeout_ms};
     else
         PyErr_NoMemory();
     for (Py_ssize_t i = 0; read && i < (Py_ssize_t)count; i++)

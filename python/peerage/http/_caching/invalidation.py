@@ -50,7 +50,7 @@ def delete_places(node: Node, places: list[Place], call: Call) -> bool | Corouti
     """Delete the generations that the driver has named. Return False if the node must start or catch up first."""
     if not is_ready(node):
         return False
-    batch: tuple[Any, ...] = places, [], True, True  # the two flags are `quiet` and `hasty` (see HastyChange)
+    batch: tuple[Any, ...] = places, [], True, True, 0, True  # quiet, hasty, without a timeout, and of results
     try:
         if call.is_async:
             client = node.loops.client(asyncio.get_running_loop())
