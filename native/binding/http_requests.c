@@ -220,6 +220,8 @@ static bool prepare_read(struct driver *x)
     request->role = HTTP_ROLE_READ;
     request->options = front->options;
     request->is_hidden = is_hidden && !front->has_identity;
+    if (request->method == HTTP_HEAD || request->served_heads->has_sizeless)
+        request->address.began_at = driver_clock(http_state.time);
     x->paths[x->path_count++] = x->path;
     if (request->method == HTTP_POST && model == Py_None)       /* a write to the path that it searches invalidates it too */
         x->paths[x->path_count++] = http_searched_path(x->path);

@@ -167,6 +167,7 @@ static struct http_served_heads served_heads;
 bool http_lend_address(struct http_loan *loan, PyObject *origin, PyObject *url, struct http_request *out)
 {
     out->served_heads = &served_heads;
+    out->address.request = &out->head;
     return http_lend_text(loan, origin, &out->address.origin) && http_lend_text(loan, url, &out->address.url);
 }
 

@@ -187,7 +187,7 @@ static void draw_request(struct world *w, struct http_served_heads *served_heads
         .options = {.max_body = flags & 1 ? 2 : 100, .obeys_callers = true, .background = flags & 2, .has_failed_function = flags & 4},
         .terms = {.has_ttl = flags & 8, .ttl_s = 50, .stale_s = flags & 16 ? 300 : 0},
         .is_hidden = flags > 250,
-        .address = {TEXT("http://a"), TEXT("http://a/file")},
+        .address = {TEXT("http://a"), TEXT("http://a/file"), &w->request.head, 0},
         .served_heads = served_heads,
     };
     w->request.invalidates = w->request.role <= HTTP_ROLE_OTHER && !(flags & 32);

@@ -7,6 +7,7 @@ import pytest
 from every_client import LIBRARIES, Process
 from rig.shielded import Site, status_of
 
+import peerage.http
 import peerage.testing
 
 OLD, NEW = "old" * 100, "newer" * 100
@@ -76,8 +77,17 @@ def test_a_head_is_refuted_also_after_its_path_was_invalidated(plain):
     for client in writer, reader:
         client.request("HEAD", url)
     file.text = NEW
-    writer.request("PUT", url)
+    peerage.http.drop(url)
     assert reader.get(url, headers={"Range": "bytes=0-299"}).status_code == 412
+
+
+def test_a_range_after_the_programs_own_write_is_answered(process):
+    server = process.named(file := File(), ttl="1m")
+    caller = process.caller()
+    assert [caller.request("HEAD", server.url).status for _ in range(2)] == [200, 200] and server.count("HEAD") == 1
+    file.text = NEW
+    caller.request("PUT", server.url)
+    assert caller.get(server.url, headers={"Range": "bytes=0-4"})[::2] == (206, "newer")
 
 
 @pytest.mark.moves_clock

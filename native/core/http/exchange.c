@@ -10,6 +10,7 @@ bool exchange_pass(struct http_exchange *x, enum http_forward forward, enum http
     fetch_init(f);
     TRY(fetch_run(x));
     if (x->request->invalidates && fetch_may_have_written(f)) {
+        http_served_heads_note_write(x->request->served_heads, x->request->address);
         TRY_STEP(HTTP_STEP_INVALIDATE, .has_succeeded = f->has_reply && f->reply.response.status < 400,
                  .is_flowing = !x->trouble && fetch_is_flowing(f) && f->sending.can_read_ahead);
         if (x->trouble)

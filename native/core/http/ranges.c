@@ -39,6 +39,14 @@ static struct http_range range_in(struct span value, uint8_t after_unit)
 struct http_range http_asked_range(const struct http_head *request) { return range_in(request->value[HTTP_RANGE], '='); }
 struct http_range http_sent_range(const struct http_head *response) { return range_in(response->value[HTTP_CONTENT_RANGE], ' '); }
 
+bool http_asks_fixed_bytes(const struct http_head *request)
+{
+    struct span ranges = text_trim(request->value[HTTP_RANGE]);
+    bool has_several = text_is(text_take(&ranges, '='), TEXT("bytes")) && text_find(ranges, TEXT(",")) != TEXT_NOWHERE;
+
+    return has_several || http_asked_range(request).last != HTTP_NO_NUMBER;
+}
+
 /* Pins. */
 
 static struct span strong_tag_in(struct span value)

@@ -19,6 +19,9 @@ struct http_range {
 struct http_range http_asked_range(const struct http_head *request);    /* several ranges give no numbers */
 struct http_range http_sent_range(const struct http_head *response);
 
+/* Return whether a request may name its last byte, and so stop short of a longer file's end. */
+bool http_asks_fixed_bytes(const struct http_head *request);
+
 /* Return the ETag that a range request has pinned, without its quotes, or nothing. */
 struct span http_pin_of(const struct http_head *request);
 

@@ -3,8 +3,10 @@
 
 #include "core/base/memory.h"
 #include "core/base/siphash.h"
+#include "core/http/dates.h"
 
 #define READERS_MAX 64u         /* so many readers of one file may run at once */
+#define DATE_ERROR_S 2.0        /* the difference of two dates in headers may be wrong by this much */
 
 /* A version that HEADs from the cache have shown, and how many readers may still believe in it. */
 struct belief {
@@ -17,19 +19,32 @@ struct served_head {
     struct map_link link;
     struct belief unchecked;    /* the upstream has neither confirmed nor contradicted it */
     struct belief outdated;
+    double served_at;           /* when the cache last showed the unchecked version */
     bool has_later_head;        /* a HEAD has shown a later version than the outdated one */
     bool is_sizeless;
 };
 
 static uint64_t hash_of_origin(struct http_address address) { return siphash_span(&(struct siphash_key){0}, address.origin); }
 
+/* A signature of AWS differs for each request, so it can't tell one reader from another. */
+static bool names_reader(struct http_header h)
+{
+    return span_equal(h.name, TEXT("cookie")) || span_equal(h.name, TEXT("x-api-key")) ||
+           (span_equal(h.name, TEXT("authorization")) && !text_starts(h.value, TEXT("AWS")));
+}
+
+/* Hash the URL and the credentials, since one URL may be another file for each user. */
 static uint64_t hash_of_url(struct http_address address)
 {
     struct span target = address.url;
 
     for (unsigned slashes = 0; slashes < 3; slashes++)
         text_take(&target, '/');
-    return siphash_span(&(struct siphash_key){hash_of_origin(address), 1}, target);
+    uint64_t hash = siphash_span(&(struct siphash_key){hash_of_origin(address), 1}, target);
+    struct http_headers headers = address.request->headers;
+    for (size_t i = 0; i < headers.count; i++)
+        hash += names_reader(headers.at[i]) ? siphash_span(&(struct siphash_key){0}, headers.at[i].value) : 0;
+    return hash;
 }
 
 static void lock(struct http_served_heads *heads)
@@ -81,7 +96,7 @@ void http_served_heads_clear(struct http_served_heads *heads)
         forget_oldest(heads);
     map_deinit(&heads->records);
     map_init(&heads->records);
-    heads->has_sizeless = false;
+    heads->has_sizeless = heads->has_hits = false;
     unlock(heads);
 }
 
@@ -162,8 +177,24 @@ bool http_served_heads_note(struct http_served_heads *heads, struct http_address
     struct served_head *record = is_from_cache ? find_or_add(heads, hash) : find(heads, hash);
     if (record)
         note_head(record, version, is_from_cache);
+    if (record && is_from_cache) {
+        record->served_at = address.began_at;
+        heads->has_hits = true;
+    }
     unlock(heads);
     return record || !is_from_cache;
+}
+
+void http_served_heads_note_write(struct http_served_heads *heads, struct http_address address)
+{
+    if (!atomic_load_explicit(&heads->has_hits, memory_order_relaxed))
+        return;
+    uint64_t hash = hash_of_url(address);
+    lock(heads);
+    struct served_head *record = find(heads, hash);
+    if (record)
+        record->unchecked.readers = record->outdated.readers = 0;
+    unlock(heads);
 }
 
 /* Ranges. */
@@ -179,15 +210,26 @@ static bool stops_at_outdated_size(const struct served_head *record, struct http
     return !(record->has_later_head && asked.first > 0 && asked.first % (bytes - asked.first) == 0);
 }
 
-static bool refuses(struct served_head *record, struct http_range asked, const struct http_response *response)
+/* Return whether the file has changed within the last `since_s`. Both dates are the upstream's, so no skew matters. */
+static bool has_changed_within(const struct http_head *response, double since_s)
 {
+    int64_t date = http_date(response->value[HTTP_DATE]), modified = http_date(response->value[HTTP_LAST_MODIFIED]);
+
+    return date != HTTP_NO_DATE && modified != HTTP_NO_DATE && (double)(date - modified) + DATE_ERROR_S < since_s;
+}
+
+static bool refuses(struct served_head *record, const struct http_head *request, const struct http_response *response, double arrived_at)
+{
+    struct http_range asked = http_asked_range(request);
     struct http_version present = http_version_of(response);
     enum http_likeness likeness = compare(&record->unchecked, present);
     bool lacks_bytes = response->status == 416 && asked.first != HTTP_NO_NUMBER && asked.first < record->unchecked.version.bytes;
+    double since_s = arrived_at - record->served_at;
 
-    if (likeness == HTTP_SAME_VERSION)  /* a later change would also affect a reader without a cache */
+    /* A change after the hit would also affect a reader without a cache. */
+    if (likeness == HTTP_SAME_VERSION || since_s > HTTP_BELIEVED_S || has_changed_within(&response->head, since_s))
         record->unchecked.readers = 0;
-    if (record->unchecked.readers && (likeness == HTTP_OTHER_VERSION || lacks_bytes))
+    if (record->unchecked.readers && ((likeness == HTTP_OTHER_VERSION && http_asks_fixed_bytes(request)) || lacks_bytes))
         outdate(record);
     else if (!stops_at_outdated_size(record, asked, present))
         return false;
@@ -195,14 +237,14 @@ static bool refuses(struct served_head *record, struct http_range asked, const s
     return true;
 }
 
-bool http_served_heads_refuse(struct http_served_heads *heads, struct http_address address, struct http_range asked,
-                              const struct http_response *response)
+bool http_served_heads_refuse(struct http_served_heads *heads, struct http_address address, const struct http_response *response,
+                              double arrived_at)
 {
     uint64_t hash = hash_of_url(address);
 
     lock(heads);
     struct served_head *record = find(heads, hash);
-    bool is_refused = record && refuses(record, asked, response);
+    bool is_refused = record && refuses(record, address.request, response, arrived_at);
     unlock(heads);
     return is_refused;
 }

@@ -25,8 +25,9 @@ void versions_note_answer(struct http_exchange *x)
     if (!is_head && (request->method != HTTP_GET || exchange_asks_range(request) || !http_served_heads_is_sizeless(heads, request->address)))
         return;
     struct http_version version = status == 200 ? http_version_of(&x->answer.response) : (struct http_version){.bytes = HTTP_NO_NUMBER};
+    bool has_cached_size = x->source == HTTP_FROM_CACHE && !x->status.is_confirmed && version.bytes != HTTP_NO_NUMBER;
     if (status == 200)
-        x->arena->failed |= !http_served_heads_note(heads, request->address, version, x->source == HTTP_FROM_CACHE && !x->status.is_confirmed);
+        x->arena->failed |= !http_served_heads_note(heads, request->address, version, has_cached_size);
     if (is_head && version.bytes <= 0 && status / 100 != 3)     /* some servers give each HEAD the length 0 */
         x->arena->failed |= !http_served_heads_note_sizeless(heads, request->address);
 }
@@ -45,7 +46,8 @@ static bool has_other_version(const struct http_exchange *x)
         return false;
     if (pin.bytes && etag.bytes && request->terms.has_ttl && request->terms.ttl_s > 0)
         return true;
-    return http_served_heads_refuse(request->served_heads, request->address, http_asked_range(&request->head), response);
+    return !http_has(&request->head, HTTP_IF_RANGE) &&
+           http_served_heads_refuse(request->served_heads, request->address, response, x->fetch.trip.arrived_at);
 }
 
 /* Return the ETag that may differ from those of the stored responses. */

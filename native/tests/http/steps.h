@@ -30,7 +30,7 @@ static inline void prepare(enum http_role role, enum http_method method, const c
         .invalidates = role == HTTP_ROLE_OTHER,
         .head = head_of(lines),
         .options = {.max_body = 1000, .obeys_callers = true},
-        .address = {TEXT("http://a"), TEXT("http://a/file")},
+        .address = {TEXT("http://a"), TEXT("http://a/file"), &request.head, NOW},
         .served_heads = &served_heads,
     };
 }

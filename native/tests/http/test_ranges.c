@@ -226,11 +226,19 @@ static void a_range_that_contradicts_a_served_head_is_refused_once(void **state)
         {OLD, "range: bytes=0-99", 206, "ETag: W/\"b\"|Content-Range: bytes 0-99/300", true},
         {OLD, "range: bytes=0-99", 200, NEW, true},
         {OLD, "range: bytes=0-99|if-range: \"a\"", 200, NEW, false},
+        {OLD, "range: bytes=0-99|if-range: \"b\"", 206, OF_NEW, false},
+        {OLD, "range: bytes=100-", 206, OF_NEW, false},
+        {OLD, "range: bytes=0-9,20-29", 206, "ETag: \"b\"", true},
+        {OLD, "range: 0-9", 206, "ETag: \"b\"", false},
+        {OLD, "range: bytes=0-99|authorization: Bearer bob", 206, OF_NEW, false},
+        {OLD, "range: bytes=0-99|cookie: user=bob", 206, OF_NEW, false},
+        {OLD, "range: bytes=0-99|authorization: AWS4-HMAC-SHA256 Signature=1", 206, OF_NEW, true},
+        {"ETag: \"a-gzip\"|Content-Length: 20|Content-Encoding: gzip", "range: bytes=0-99", 206, OF_OLD, false},
         {OLD, "range: bytes=200-299", 416, "", true},
         {OLD, "range: bytes=300-", 416, "Content-Range: bytes */300|ETag: \"page\"", false},
         {OLD, "range: bytes=0-99", 404, NEW, false},
         {"Content-Length: 3000000000", "range: bytes=0-99", 206, "Content-Range: bytes 0-99/4000000000", true},
-        {"Last-Modified: 1", "range: bytes=0-99", 206, "Last-Modified: 2", true},
+        {"Content-Length: 300|Last-Modified: 1", "range: bytes=0-99", 206, "Last-Modified: 2", true},
         {OLD "|Last-Modified: 1", "range: bytes=0-99", 206, OF_OLD "|Last-Modified: 2", false},
         {"Content-Length: 20|Content-Encoding: gzip", "range: bytes=0-99", 206, OF_OLD, false},
     };
@@ -250,6 +258,37 @@ static void a_head_that_the_upstream_has_sent_or_confirmed_refuses_nothing(void 
     forget_heads(state);
     take_from_cache(HTTP_HEAD, OLD);
     pass(HTTP_GET, "range: bytes=0-99", 206, OF_OLD);
+    assert_int_equal(pass(HTTP_GET, "range: bytes=0-299", 206, OF_NEW), 206);
+}
+
+/* Return the status of a range that comes this long after a HEAD from the cache. */
+static int range_after(double seconds, const char *said)
+{
+    prepare(HTTP_ROLE_READ, HTTP_HEAD, "");
+    request.terms = timed;
+    request.address.began_at = NOW - seconds;
+    start();
+    AT(LOOK, .yes = true, .found = stored(OLD, 1, "1", HTTP_TIER_LOCAL));
+    int status = pass(HTTP_GET, "range: bytes=0-99", 206, said);
+    http_served_heads_clear(&served_heads);
+    return status;
+}
+
+static void a_change_that_the_cache_has_not_hidden_refuses_nothing(void **state)
+{
+    const char *half_a_minute_old = OF_NEW "|Date: Mon, 01 Jan 2001 00:00:30 GMT|Last-Modified: Mon, 01 Jan 2001 00:00:00 GMT";
+
+    (void)state;
+    assert_int_equal(range_after(31, half_a_minute_old), 412);
+    assert_int_equal(range_after(40, half_a_minute_old), 206);
+    assert_int_equal(range_after(HTTP_BELIEVED_S, OF_NEW), 412);
+    assert_int_equal(range_after(HTTP_BELIEVED_S + 1, OF_NEW), 206);
+
+    take_from_cache(HTTP_HEAD, OLD);
+    begin(HTTP_ROLE_OTHER, HTTP_OTHER_METHOD, "");
+    SENT(200, "");
+    while (step->kind != HTTP_STEP_END)
+        step = http_exchange_next(exchange, &(struct http_result){0});
     assert_int_equal(pass(HTTP_GET, "range: bytes=0-299", 206, OF_NEW), 206);
 }
 
@@ -282,19 +321,19 @@ static void a_get_counts_as_a_head_after_a_head_without_a_size(void **state)
 static void the_least_recently_used_url_is_forgotten(void **state)
 {
     const struct http_response *changed = &REPLY(206, OF_NEW)->response;
+    struct http_head asked = head_of("range: bytes=0-99");
     char url[32];
 
     (void)state;
     for (unsigned number = 0; number <= HTTP_SERVED_URLS_MAX; number++) {
         snprintf(url, sizeof url, "http://a/%u", number);
-        assert_true(http_served_heads_note(&served_heads, (struct http_address){TEXT("http://a"), span_text(url)},
+        assert_true(http_served_heads_note(&served_heads, (struct http_address){TEXT("http://a"), span_text(url), &asked, NOW},
                                            (struct http_version){.bytes = 300}, true));
     }
     assert_int_equal(served_heads.records.count, HTTP_SERVED_URLS_MAX);
-    struct http_range asked = {0, 99, HTTP_NO_NUMBER};
-    assert_false(http_served_heads_refuse(&served_heads, (struct http_address){TEXT("http://a"), TEXT("http://a/0")}, asked, changed));
-    assert_false(http_served_heads_refuse(&served_heads, (struct http_address){TEXT("http://b"), TEXT("http://b/1")}, asked, changed));
-    assert_true(http_served_heads_refuse(&served_heads, (struct http_address){TEXT("http://a"), TEXT("http://A:80/1")}, asked, changed));
+    assert_false(http_served_heads_refuse(&served_heads, (struct http_address){TEXT("http://a"), TEXT("http://a/0"), &asked, NOW}, changed, NOW));
+    assert_false(http_served_heads_refuse(&served_heads, (struct http_address){TEXT("http://b"), TEXT("http://b/1"), &asked, NOW}, changed, NOW));
+    assert_true(http_served_heads_refuse(&served_heads, (struct http_address){TEXT("http://a"), TEXT("http://A:80/1"), &asked, NOW}, changed, NOW));
 }
 
 #define TEST(name) cmocka_unit_test_teardown(name, forget_heads)
@@ -311,6 +350,7 @@ int main(void)
         TEST(after_an_unpinned_range_a_head_only_hides_failures),
         TEST(a_range_that_contradicts_a_served_head_is_refused_once),
         TEST(a_head_that_the_upstream_has_sent_or_confirmed_refuses_nothing),
+        TEST(a_change_that_the_cache_has_not_hidden_refuses_nothing),
         TEST(each_reader_of_an_outdated_head_is_refused_at_the_old_size),
         TEST(a_get_counts_as_a_head_after_a_head_without_a_size),
         TEST(the_least_recently_used_url_is_forgotten),
