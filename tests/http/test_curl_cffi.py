@@ -134,6 +134,15 @@ def test_a_write_invalidates_also_if_it_is_redirected_or_breaks_off(process):
         assert caller.get(server.url + "/items").text != before
 
 
+def test_a_streamed_write_invalidates(process):
+    server = process.named(counting)
+    caller = process.caller()
+    before = caller.get(server.url + "/items").text
+    assert caller.get(server.url + "/items").text == before
+    caller.request("PUT", server.url + "/items/1", data=b"new", content_callback=len)
+    assert server.count("PUT") == 1 and caller.get(server.url + "/items").text != before
+
+
 def test_a_redirect_is_not_stored_and_our_conditions_never_reach_the_caller(process):
     def answer(visit):
         if visit.path == "/" and visit.number > 1:

@@ -9,21 +9,23 @@ from __future__ import annotations
 import functools
 import math
 from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import urljoin
 
 from ..._adapters.http.headers import Headers, value_of
-from ..._adapters.http.urls import split_url
+from ..._adapters.http.urls import split_url, target_of
 from ..._base.greenlets import run_to_end
 from ..._base.interruptions import expected
 from ..._base.patches import Changes
 from ..._base.warn_once import warn_once
 from ..._native import encode_headers, has_body
 from .. import _registry
+from .._caching.invalidation import invalidate
 from .._dispatch import Cover
 from .._model.bodies import Body
 from .._model.calls import READ_TIMEOUT, Call, Errors, Fault, Head, Reply
 from .._model.routes import Route
+from .._paths.generations import Paths
 from .curl_handles import record_handles, record_of
 from .curl_transfers import Transfer
 
@@ -31,6 +33,7 @@ from .curl_transfers import Transfer
 _ERRORS = {code: f"curl error {code}" for code in (7, 5, 6, 8, 16, 18, 35, 52, 55, 56, 60, 92, 95, 96, 97)}
 _ERRORS[28] = READ_TIMEOUT
 _ABORTED = 42
+_SAFE_METHODS = "GET", "HEAD", "OPTIONS", "TRACE"
 _VERSIONS = {b"HTTP/1.0": 1, b"HTTP/1.1": 2, b"HTTP/2": 3, b"HTTP/3": 30}  # as `getinfo` numbers them
 _OF_ENCODED = b"content-encoding", b"content-length"
 _USED_UP = {"HTTPHEADER", "HTTP3_HTTPHEADER", "WS_HTTPHEADER", "POSTFIELDS", "HEADERDATA", "WRITEDATA", "DEBUGFUNCTION"}
@@ -52,7 +55,7 @@ def hook(module: Any, patch: Changes) -> None:
     makers: Any = {name: lambda _, text, code=code: module.CurlError(text, code) for code, name in _ERRORS.items()}
     errors = _Errors((module.CurlError,), (), (), makers)
 
-    def call_of(curl: Any, owner: Any) -> _Call | None:
+    def call_of(curl: Any, owner: Any) -> _Call | _StreamedWrite | None:
         record = record_of(curl)
         if record.hidden_by or getattr(curl, "_share", None):
             record_of(owner).hidden_by = record.hidden_by or "the option SHARE"
@@ -61,9 +64,12 @@ def hook(module: Any, patch: Changes) -> None:
         record.begin(is_whole=False)  # a handle that is never reset would gather settings for ever
         if transfer and "SSLCERT" in transfer.options:  # note its files, since a later request may get its connection
             transfer.route(owner, module.__version__)
-        if transfer and transfer.is_buffered and (cover := _registry.cover_of(*split_url(transfer.url))):
+        if not transfer or (not transfer.is_buffered and transfer.method in _SAFE_METHODS):
+            return None
+        cover = _registry.cover_of(*split_url(transfer.url))
+        if cover and transfer.is_buffered:
             return _Call((module, errors, clean), curl, owner, transfer, cover)
-        return None
+        return cover and _StreamedWrite(transfer.url, cover, is_async=owner is not curl)
 
     def performing(original: Callable[..., Any]) -> Callable[..., Any]:
         def perform(curl: Any, *arguments: Any, **options: Any) -> Any:
@@ -104,6 +110,24 @@ def hook(module: Any, patch: Changes) -> None:
     record_handles(module, patch)
     patch.wrap(module.Curl, "perform", performing)
     patch.wrap(module.AsyncCurl, "add_handle", adding, takes=["curl"])
+
+
+class _StreamedWrite(NamedTuple):
+    """A write whose response goes to a callback. It passes untouched, but invalidates its path."""
+
+    url: str
+    cover: Cover
+    is_async: bool
+
+    async def respond(self, run: Callable[[], Awaitable[None]]) -> None:
+        """Invalidate before the transfer too, because the caller gets the response's headers before its end."""
+        target = target_of(self.url)
+        terms = self.cover.fleets_of(self.url), Paths({target}, child=target), None
+        await invalidate(*terms, is_async=self.is_async)
+        try:
+            await run()
+        finally:
+            await invalidate(*terms, is_async=self.is_async)
 
 
 class _Received(Body):
