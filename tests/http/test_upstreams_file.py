@@ -158,10 +158,6 @@ LIFETIME = "\ndef lifetime(request): return 60"
 RULES = {
     "imports from the client": "from requests import codes",
     "has a dataclass": "import dataclasses\n@dataclasses.dataclass\nclass Rule:\n    name: 'str'",
-    "starts a Python that calls the origin": """
-import os, subprocess, sys
-assert "NESTED" not in os.environ
-subprocess.run([sys.executable, "-c", "import requests; requests.get('{url}')"], env=os.environ | {{"NESTED": "1"}})""",
 }
 
 
@@ -178,6 +174,37 @@ with concurrent.futures.ThreadPoolExecutor(8) as pool:
 print(json.dumps([before, open("loads").read(), len(texts), os.environ["PEER_UPSTREAMS"]]))"""
     done = run(f'["{upstream.url}"]\nttl = "rules:lifetime"', program, upstream.url)
     assert printed(done) == ["+", "++", 1, str(tmp_path / "upstreams.toml")]
+
+
+def test_rules_may_start_a_python_that_calls_their_origin(run, upstream, tmp_path):
+    child = f"import requests; requests.get('{upstream.url}')"
+    rules = f"import subprocess, sys\nopen('loads', 'a').write('+')\nsubprocess.run([sys.executable, '-c', {child!r}])"
+    (tmp_path / "rules.py").write_text(rules + LIFETIME)
+    first, second = json.loads(
+        run(f'["{upstream.url}"]\nttl = "rules:lifetime"', GETS, upstream.url, "/a", "/a").stdout
+    )
+    assert first == second and (tmp_path / "loads").read_text() == "+++"  # the check, the program and its child
+
+
+@pytest.mark.parametrize("how", ["subprocess", "fork"])
+def test_a_process_that_another_thread_starts_during_a_load_is_shielded(run, upstream, tmp_path, how):
+    (tmp_path / "rules.py").write_text("import sys\ngetattr(sys, 'while_loading', int)()" + LIFETIME)
+    program = f"""
+import os, subprocess, sys, threading, requests
+twice = "import requests; print(requests.get('{upstream.url}/b').text == requests.get('{upstream.url}/b').text, flush=True)"
+def start():
+    del sys.while_loading
+    if {how!r} == "subprocess":
+        subprocess.run([sys.executable, "-c", twice])
+    elif os.fork():
+        os.wait()
+    else:
+        exec(twice)
+        os._exit(0)
+thread = threading.Thread(target=start)
+sys.while_loading = lambda: (thread.start(), thread.join())
+requests.get("{upstream.url}/a")"""
+    assert run(f'["{upstream.url}"]\nttl = "rules:lifetime"', program).stdout == "True\n"
 
 
 def test_rules_may_call_their_own_origin_while_they_load(run, upstream, tmp_path):

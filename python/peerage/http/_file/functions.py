@@ -23,8 +23,11 @@ from ..._base.warn_once import warn_once
 from .._options import callbacks
 
 WAIT_S = 10  # the longest wait for another thread's load, which may itself wait for an import in this thread
+_LOADING = "_PEERAGE_LOADING_RULES"  # this variable is set during a load
 
 _locks: dict[int, threading.RLock] = {}  # one lock per process id, because a fork may copy a held lock
+_unfinished: dict[str, int] = {}  # the process that is running each module; a forked child must run it again
+_is_nested = _LOADING in os.environ
 
 
 class LazyFunction:
@@ -50,7 +53,7 @@ class LazyFunction:
     def load(self) -> Callable[[Any], Any]:
         """Return the function, or raise ValueError or TypeError."""
         try:
-            with _alone_and_unshielded():
+            with _alone():
                 if os.path.isfile(self._beside):
                     function: Callable[[Any], Any] = vars(_module_at(self._beside))[self._name]
                 else:
@@ -66,24 +69,29 @@ class LazyFunction:
 
 
 @contextlib.contextmanager
-def _alone_and_unshielded() -> Iterator[None]:
-    """Let one thread load at a time, with PEER_UPSTREAMS blank, so that a Python child won't load the module again."""
+def _alone() -> Iterator[None]:
+    """Let one thread load at a time, and stop a module that starts a Python which loads that module again.
+
+    All threads share the environment, so only a process that was itself started during a load blanks the variable."""
     lock = _locks.setdefault(os.getpid(), threading.RLock())
     if not lock.acquire(timeout=WAIT_S):
         raise TimeoutError("another thread is still loading it")
-    source = {VARIABLE: os.environ[VARIABLE]} if VARIABLE in os.environ else {}
+    name, value = (VARIABLE, "") if _is_nested else (_LOADING, "1")
+    before = os.environ.get(name)
     try:
-        os.environ.update(dict.fromkeys(source, ""))
+        os.environ[name] = value
         yield
     finally:
-        os.environ.update(source)
+        os.environ.pop(name, None)
+        os.environ.update({} if before is None else {name: before})
         lock.release()
 
 
 def _module_at(path: str) -> ModuleType:
     """Run each version of a file once, under a module name that shadows none of the program's modules."""
     name = f"<{path} of {os.stat(path).st_mtime_ns}>"
-    if name not in sys.modules:
+    if name not in sys.modules or _unfinished.get(name, os.getpid()) != os.getpid():
+        _unfinished[name] = os.getpid()
         module = sys.modules[name] = ModuleType(name)
         module.__file__ = path
         try:
@@ -92,4 +100,6 @@ def _module_at(path: str) -> ModuleType:
         except BaseException:
             del sys.modules[name]
             raise
+        finally:
+            del _unfinished[name]
     return sys.modules[name]
