@@ -305,7 +305,8 @@ class _Call(Call):
         also covers the pool's queue and the upload, so a call that has waited gets it only if its body is small.
         """
         is_small = self.body is not None and len(self.body) <= _SMALL_BODY_BYTES
-        return is_small and self.waited_s > (self.read_timeout_s or math.inf) * FLEET_SHARE
+        is_total = self._timeout.sock_read != self.read_timeout_s  # aiohttp enforces that itself, with its own error
+        return is_small and not is_total and self.waited_s > (self.read_timeout_s or math.inf) * FLEET_SHARE
 
     async def close(self) -> None:
         if self.response is not None and not self.response.content.is_eof():
