@@ -191,7 +191,7 @@ def test_a_process_that_another_thread_starts_during_a_load_is_shielded(run, ups
     (tmp_path / "rules.py").write_text("import sys\ngetattr(sys, 'while_loading', int)()" + LIFETIME)
     program = f"""
 import os, subprocess, sys, threading, requests
-twice = "import requests; print(requests.get('{upstream.url}/b').text == requests.get('{upstream.url}/b').text, flush=True)"
+twice = "from requests import get; url = '{upstream.url}/b'; print(get(url).text == get(url).text, flush=True)"
 def start():
     del sys.while_loading
     if {how!r} == "subprocess":

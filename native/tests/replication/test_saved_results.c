@@ -2,9 +2,12 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include <cmocka.h>
 
+#include "core/journal/names.h"
 #include "core/replication/replication_state.h"
 #include "sim/fleet_gossip.h"
 #include "sim/fleet_journal.h"
@@ -81,37 +84,51 @@ static void a_delete_that_may_end_a_set_value_waits_for_its_record(void **state)
     fleet_free(f);
 }
 
-/* Stop all workers gracefully, so that they save their results, and start them again. */
-static void restart(struct fleet *f)
+static void find_generation(void *out, const char *path, uint64_t bytes)
 {
-    fleet_shut_down(f, ALL);
-    while (fleet_running(f))
-        fleet_run(f, 20);
-    fleet_boot(f, ALL);
+    static const char start[] = "live/current/";
+
+    (void)bytes;
+    if (strncmp(path, start, sizeof start - 1) == 0)
+        *(uint64_t *)out = strtoull(path + sizeof start - 1, NULL, 16);
 }
 
-/* A worker stalls at each of its changes of the disk in turn, so the files of results last beyond their recovery. */
-static void a_crash_after_the_delete_restores_no_saved_result(void **state)
+/* A worker that has left without a handoff first has only its marker, and then a file of results. */
+static void while_a_file_may_have_results_the_delete_waits_for_its_record(void **state)
 {
-    struct fleet *f = with_result();
+    struct file files[] = {{FILE_MEMBER, .id = 77}, {FILE_RESULTS, .id = 77, .detail = 1, .place = PLACE_CURRENT}};
 
     (void)state;
-    restart(f);
-    assert_true(is_cached(f));
-    fleet_free(f);
-    for (unsigned effects = 0; effects < 12; effects++) {
-        for (uint32_t after_ms = 1000; after_ms <= 1400; after_ms += 20) {
-            f = with_result();
-            restart(f);
-            fleet_journal_trap(f, 2, effects, 300);
-            fleet_run(f, after_ms);
-            await(f, &fleet_write(f, 0, &of_results)->done);
-            fleet_journal_untrap(f);
-            fleet_crash(f, ALL);
-            fleet_boot(f, ALL);
-            assert_false(is_cached(f));
-            fleet_free(f);
-        }
+    for (size_t i = 0; i < ARRAY_COUNT(files); i++) {
+        struct fleet *f = with_result();
+        await(f, &fleet_write(f, 0, &of_any_keys)->done);
+        disk_list(fleet_journal_disk(f), find_generation, &files[i].generation);
+        assert_true(disk_open(fleet_journal_disk(f), names_path(&files[i]).text, PORT_CREATE) >= 0);
+        fleet_run(f, 1100);
+        const struct fleet_change *change = fleet_write(f, 0, &of_results);
+        assert_false(change->done);
+        await(f, &change->done);
+        assert_true(has_appended_all(f));
+        fleet_free(f);
+    }
+}
+
+static void a_crash_after_the_delete_restores_no_saved_result(void **state)
+{
+    (void)state;
+    for (uint32_t after_ms = 0; after_ms <= 2000; after_ms += 100) {
+        struct fleet *f = with_result();
+        fleet_shut_down(f, ALL);
+        while (fleet_running(f))
+            fleet_run(f, 20);
+        fleet_boot(f, ALL);
+        fleet_run(f, after_ms);
+        assert_true(is_cached(f));
+        await(f, &fleet_write(f, 0, &of_results)->done);
+        fleet_crash(f, ALL);
+        fleet_boot(f, ALL);
+        assert_false(is_cached(f));
+        fleet_free(f);
     }
 }
 
@@ -120,6 +137,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(without_saved_results_the_record_follows_later),
         cmocka_unit_test(a_delete_that_may_end_a_set_value_waits_for_its_record),
+        cmocka_unit_test(while_a_file_may_have_results_the_delete_waits_for_its_record),
         cmocka_unit_test(a_crash_after_the_delete_restores_no_saved_result),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
