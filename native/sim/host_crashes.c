@@ -26,7 +26,7 @@ struct site {
     struct session_clients clients;
     uint32_t hosts[HOSTS_MAX], workers, guest;      /* nodes, as bits. The guest is on the last host */
     unsigned host_count;
-    bool is_full;
+    bool is_full, was_set_back;
     struct disk backup;
     const char *failure, *ending, *mishap;
     FILE *trace;
@@ -144,7 +144,13 @@ static void change_members(struct site *s)
             return;
         work(s, delay_ms(s, 30000));
     }
-    boot(s, nodes);
+    /* A host with PEERS starts as new. Only then can its workers replace predecessors that seem to have started later. */
+    if (s->was_set_back && !(running(s) & host)) {
+        tell(s, "boot as a new host", nodes);
+        fleet_boot_new_hosts(s->fleet, nodes);
+    } else {
+        boot(s, nodes);
+    }
 }
 
 static void begin_fault(struct site *s)
@@ -165,7 +171,9 @@ static void begin_fault(struct site *s)
         break;
     case 3:
         tell(s, "step the clocks", 0);
-        fleet_step_clocks(s->fleet, s->workers | s->guest, below(s, 2) ? 3600000 : -(int64_t)ms);
+        int64_t by_ms = below(s, 2) ? 3600000 : -(int64_t)ms;
+        s->was_set_back |= by_ms < 0;
+        fleet_step_clocks(s->fleet, s->workers | s->guest, by_ms);
         break;
     default:
         change_members(s);

@@ -149,17 +149,30 @@ static void hold(struct replication *r)
     keep_all_floors(r);
 }
 
-/* Drop all values that may have come from files. Values that were set since this node became provisional stay: another
- * host may have finished meanwhile, and its earlier value would return. */
+/* Return the version clock as it was at a time in the past. */
+static uint64_t version_at(const struct replication *r, int64_t at_ms)
+{
+    uint64_t now = versions_now(r);
+
+    return now - min_u64(now, (uint64_t)((int64_t)r->now_ms - at_ms) << VERSION_TIME_SHIFT);
+}
+
+/* Drop all values that may have come from files. Another host may have finished meanwhile, with an earlier value than one
+ * that was set since the crash. So such a value leaves a floor, or stays if it is from this attempt. */
 static void drop_values(struct replication *r)
 {
-    uint64_t now = versions_now(r), begun = now - min_u64(now, (r->now_ms - r->barrier.begun_ms) << VERSION_TIME_SHIFT);
+    uint64_t begun = version_at(r, (int64_t)r->barrier.begun_ms), born = version_at(r, r->side.born_ms);
     uint64_t cursor = 0, channel_hash;
     struct store_hit hit;
     struct span key;
 
     while ((cursor = store_walk(r->store, cursor, r->now_ms, &key, &channel_hash, &hit))) {
-        if (!hit.gone && (!hit.is_set || hit.is_copy || hit.version <= begun))
+        bool is_replica = hit.is_set && !hit.is_copy;
+        if (hit.gone || (is_replica && hit.version > begun))
+            continue;
+        if (is_replica && hit.version > born)
+            store_delete_with_floor(r->store, key, r->now_ms);
+        else
             store_delete(r->store, key);
     }
     sides_follow_drop(r);

@@ -149,6 +149,16 @@ void store_leave_floor(struct store *s, const struct entry *e, uint64_t now_ms)
     chores_report(s);
 }
 
+void store_delete_with_floor(struct store *s, struct span key, uint64_t now_ms)
+{
+    struct entry *e = store_find(s, key, (uint32_t)siphash_span(&s->hash_key, key));
+
+    if (e && tombstones_have_room(&s->lasting, now_ms))
+        store_leave_floor(s, e, now_ms);
+    if (e)
+        store_remove(s, e);
+}
+
 void store_outdate_floor(struct store *s, struct span key, uint64_t version)
 {
     struct tombstone *t = (struct tombstone *)tombstones_find(&s->lasting, siphash_span(&s->hash_key, key), 0);

@@ -48,6 +48,8 @@ void store_watch_evictions(struct store *, store_evicted *, void *context);
 
 /* Put a floor for an entry that is about to go. */
 void store_leave_floor(struct store *, const struct entry *, uint64_t now_ms);
+/* Delete an entry, and leave a floor if there is room for one. */
+void store_delete_with_floor(struct store *, struct span key, uint64_t now_ms);
 /* Raise the key's lasting tombstone by one step, because a value of the later `version` is about to hide it. If it is a
  * floor, it then no longer lets its own value pass, even when the later one has gone without a trace. */
 void store_outdate_floor(struct store *, struct span key, uint64_t version);

@@ -29,6 +29,20 @@ static void a_late_worker_does_not_judge_the_files_by_their_age(void **state)
     assert_int_equal(host_crashes(10960, 1, 0, stderr, NULL), 0);
 }
 
+/* A value is set during one attempt, and the next attempt drops it. Meanwhile a host that is cut off ends its recovery. */
+static void a_dropped_value_keeps_its_predecessor_out(void **state)
+{
+    (void)state;
+    assert_int_equal(host_crashes(21588, 1, 0, stderr, NULL), 0);
+}
+
+/* All hosts crash just after a delete, and the owner's disk is then restored from a backup. */
+static void a_confirmed_delete_is_on_two_disks(void **state)
+{
+    (void)state;
+    assert_int_equal(host_crashes(21048, 1, 0, stderr, NULL), 0);
+}
+
 static void the_seeds_miss_the_roll(void **state)
 {
     uint64_t seed = 1;
@@ -45,6 +59,8 @@ int main(void)
         cmocka_unit_test(no_logout_is_undone_and_no_promised_session_is_lost),
         cmocka_unit_test(a_set_during_a_failed_recovery_lasts),
         cmocka_unit_test(a_late_worker_does_not_judge_the_files_by_their_age),
+        cmocka_unit_test(a_dropped_value_keeps_its_predecessor_out),
+        cmocka_unit_test(a_confirmed_delete_is_on_two_disks),
         cmocka_unit_test(the_seeds_miss_the_roll),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
