@@ -22,7 +22,7 @@
  *
  *   1. opens its gate, and takes the latch of each key;
  *   2. checks that all workers show its accord, and chooses a version above those on all boards, which it shows;
- *   3. for a delete or an add, looks in the replicas' windows whether the key has a value;
+ *   3. unless it is a blind set, looks in the replicas' windows whether the key has a value;
  *   4. writes the posts, and commits them;
  *   5. rings the replicas, and frees each latch with the number of its owner's ring;
  *   6. appends to the journal, after the section, as a delegating caller does (replication/durability.h).

@@ -108,18 +108,18 @@ static bool take_latches(struct replication *r, struct write_call *c)
 
 /* Deciding and posting (steps 2 to 4). */
 
-/* Find out whether the key has a value, if the verb needs that. Returns false if the owner must run the write. An add
+/* Find out whether the key has a value, if the caller needs that. Returns false if the owner must run the write. An add
  * that would fail is left to the owner too. */
 static bool decide(struct replication *r, const struct write_call *c, struct call_item *item)
 {
     item->existed = 0;
-    if (c->command.verb == WRITE_SET)
+    if (c->command.verb == WRITE_SET && c->is_blind)
         return true;
     if (!bell_has_answered(item->latched.bells[0], item->latched.latch.found))
         return false;
     enum windows_verdict verdict = windows_judge_key(r->config.cache, &item->it.item, item->latched.replicas, r->now_ms);
     item->existed = verdict == WINDOWS_HAVE_KEY;
-    return verdict == WINDOWS_LACK_KEY || (item->existed && c->command.verb == WRITE_DELETE);
+    return verdict == WINDOWS_LACK_KEY || (item->existed && c->command.verb != WRITE_ADD);
 }
 
 /* Return the write of an item, as its replicas and the journal get it. */

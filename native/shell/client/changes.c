@@ -72,6 +72,7 @@ static int begin(struct client *c, const struct peerage_changes *all, struct wri
         return refuse(all, 0, ERR_UNSUPPORTED);
     write.caller_blocks = !c->is_loop;
     write.is_hasty = all->names->flags & PEERAGE_HASTY;
+    write.is_blind = all->names->flags & PEERAGE_NO_ADDRESSES;
     write.needs_no_owner = write.is_hasty && all->names->flags & PEERAGE_NO_ADDRESSES;
     write.has_only_results = all->names->flags & PEERAGE_RESULT;
     struct client_question *q = question_new(c, all->names, PEERAGE_EVENT_REPORT, token, &rc);

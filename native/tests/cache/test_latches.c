@@ -22,7 +22,7 @@ static const struct fleet_config usual = {
     .nodes = NODES, .latency_ms = 1, .timeout_ms = TIMEOUT_MS, .load_timeout_ms = 10000, .backup = true,
     .windows = ALL, .ring_bytes = 4096, .has_idle_turns = true, .seed = 1,
 };
-static const struct fleet_write set = {WRITE_SET, KEY, "new", .ttl_ms = TTL_MS, .by_thread = true};
+static const struct fleet_write set = {WRITE_SET, KEY, "new", .ttl_ms = TTL_MS, .by_thread = true, .is_blind = true};
 static const struct fleet_write delete = {WRITE_DELETE, .key = KEY, .by_thread = true};
 static const struct fleet_write add = {WRITE_ADD, KEY, .number = 7, .ttl_ms = TTL_MS, .by_thread = true};
 static const struct fleet_write incr = {WRITE_INCR, KEY, .amount = 1, .ttl_ms = TTL_MS, .by_thread = true};
@@ -86,6 +86,7 @@ static void only_an_incr_wakes_the_owner_and_no_write_the_backup(void **state)
     assert_int_equal(requests_of(&s, &incr, WRITE_YES), 1);
     assert_int_equal(requests_of(&s, &set, 0), 0);
     assert_true(fleet_holds_value(s.fleet, s.owner, KEY, "new") && fleet_holds_value(s.fleet, s.backup, KEY, "new"));
+    assert_int_equal(requests_of(&s, &(struct fleet_write){WRITE_SET, KEY, "newer", .ttl_ms = TTL_MS, .by_thread = true}, 1), 0);
     assert_int_equal(requests_of(&s, &delete, 1), 0);
     assert_false(fleet_holds(s.fleet, s.owner, KEY) || fleet_holds(s.fleet, s.backup, KEY));
     fleet_free(s.fleet);

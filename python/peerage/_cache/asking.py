@@ -160,7 +160,7 @@ ATOMIC = ADD, Verb.INCR, TOUCH, Verb.REPLACE
 
 
 def change(node: Node, *changes: Change, quiet: bool = False) -> Outcome:
-    """Carry them out, one after the other. `quiet`: the report may leave out the addresses."""
+    """Carry them out, one after the other. `quiet`: the report may lack the addresses, and a set's `existed`."""
     if is_in_run := collecting.get() is not None:
         _tell_run(changes)
     done = Outcome()

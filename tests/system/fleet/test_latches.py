@@ -46,7 +46,8 @@ def test_a_write_needs_no_request_and_each_worker_sees_it(workers):
 
     def has_latched_each_verb():  # on a busy machine, a write may find a replica with a stale view
         assert write("add", "first") == (True, {"first"})
-        (acknowledged, unreached, _), values = write("set", "second")
+        (acknowledged, unreached, existed), values = write("set", "second")
+        assert existed
         assert (set(acknowledged), unreached, values) == ({owner.address, backup.address}, [], {"second"})
         (_, _, existed), values = write("delete")
         assert (existed, values) == (True, {None})
