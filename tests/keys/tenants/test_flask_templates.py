@@ -187,6 +187,22 @@ def test_a_built_in_name_counts_if_a_processor_replaces_it(app, cache, caplog):
     assert "Flask's session['name']" in line and line.endswith('acknowledge=["request"]')
 
 
+@pytest.mark.parametrize("by_keyword", [False, True])
+def test_a_built_in_name_counts_if_a_processor_replaces_it_for_some(app, cache, by_keyword):
+    first, second = USERS
+
+    def with_literal():
+        if session["name"] == second:
+            return {"config": second}
+        return {}
+
+    app.context_processor(
+        (lambda: {} if session["name"] == first else dict(config=second)) if by_keyword else with_literal
+    )
+    page, _ = counted(cache, lambda: flask.render_template_string("{{ config is string }}"))
+    assert visits(app, page) == ["False", "True"] * 2
+
+
 def test_an_async_environment_keeps_its_hits_and_counts_a_use(app, cache):
     app.jinja_options = {"enable_async": True}
     app.jinja_loader = jinja2.DictLoader({"site": "shop", "user": "{{ current_user.name }}"})

@@ -2,7 +2,7 @@
 
 Flask runs all processors for each template, and Flask-Login's loads the user. So their reads are diverted, and travel
 with the template's variables, which report each use. Unless its source shows fixed names, a processor may define any
-name for other visitors, apart from the built-in names and the arguments of `render_template`.
+name for other visitors, apart from the arguments of `render_template`, and the built-in names that its code lacks.
 """
 
 from __future__ import annotations
@@ -114,7 +114,15 @@ class _Processing:
         code = getattr(processor, "__code__", None)
         if reads and not (code and has_fixed_keys(code, code.co_filename)):
             self._of_any_name.update(reads)
+            for name in _built_ins_in(code.co_consts if code else ()):
+                self._of_names[name].update(reads)
         return values
+
+
+def _built_ins_in(constants: tuple[object, ...]) -> set[str]:
+    """Return the built-in names among a function's constants, which have the keys of its dicts and its keywords."""
+    flat = [each for constant in constants for each in (constant if type(constant) is tuple else [constant])]
+    return {each for each in flat if type(each) is str and each in BUILT_IN}
 
 
 def _rendering(render: Callable[..., Any]) -> Callable[..., Any]:
