@@ -13,7 +13,7 @@ import pytest
 import sqlalchemy as sa
 from rig import PATIENT_S
 from sqlalchemy import orm
-from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session, async_sessionmaker, create_async_engine
 from sqlalchemy.orm import Mapped, Session, mapped_column
 from sqlalchemy.orm.attributes import flag_modified
 from sqlalchemy.orm.exc import DetachedInstanceError, StaleDataError
@@ -349,6 +349,29 @@ def test_a_row_joins_no_scoped_session_that_has_another_database_by_now(peers, d
     find()
     scoped.registry.set(Session(sa.create_engine("sqlite://")))
     pytest.raises(DetachedInstanceError, setattr, find(), "name", "new")
+
+
+def test_a_hit_in_a_task_leaves_no_scoped_session_behind(peers):
+    engine = create_async_engine("sqlite+aiosqlite://")
+    scoped = async_scoped_session(async_sessionmaker(engine), scopefunc=asyncio.current_task)
+
+    @peers.cache("c", pickle=True).cached
+    async def find():
+        return await scoped.get(Author, 1)
+
+    async def in_task():
+        return await find()
+
+    async def request():
+        await scoped().run_sync(lambda db: (Base.metadata.create_all(db.connection()), db.add(Author(id=1))))
+        await scoped.commit()
+        await find()
+        assert [author.id for author in await asyncio.gather(in_task(), in_task())] == [1, 1]
+        await scoped.remove()
+        await engine.dispose()
+
+    asyncio.run(request())
+    assert not scoped.registry.registry
 
 
 def test_a_row_that_all_callers_share_joins_no_session(peers, db):

@@ -59,7 +59,7 @@ class Homes(dict[Place, tuple[Callable[[], Any], Callable[[], Any]] | None]):
             else:
                 session = None if is_unpickling and _is_in_callback() else _only_session(place, users)
             if type(session) is not Session:
-                session = behind(session, opens=True)
+                session = behind(session, opens=False) or _open(session)
             if session is not None:
                 self[place] = weakref.ref(session), weakref.ref(session.identity_map)
         except expected(Exception):  # the place is empty, or the caller is outside of its scope
@@ -86,6 +86,16 @@ def note_of(session: Any, users: Users) -> Note:
             if is_session(user) and behind(user, opens=False) is session:
                 return place, checksum(address_of(session))
     return NONE
+
+
+def _open(scoped: Any) -> Any:
+    """Open the session of a scope. If that is a task which never uses it, nobody else would remove it."""
+    session = behind(scoped, opens=True)
+    scopes = getattr(getattr(scoped, "registry", None), "registry", None)
+    task = asyncio.current_task() if asyncio._get_running_loop() else None
+    if session is not None and task is not None and type(scopes) is dict and task in scopes:
+        task.add_done_callback(lambda _: session.in_transaction() or scopes.pop(task, None))
+    return session
 
 
 def _has_database(session: Any, state: Any, note: Note) -> bool:
