@@ -162,7 +162,7 @@ def _why_closed(native: _native.Node, folder: Path, settings: Mapping[str, Any])
         f"This process can't write to the state directory {folder}, or can't read all that is saved there. That cache "
         "would miss its deletes, and bring the deleted values back later. Make that directory writable for this user, "
         f"with all its files, as by `chown -R {os.geteuid()} {folder}`{way_in}. To discard the "
-        f"cache instead, delete {folder if found & HIDDEN else _pattern(folder, settings)}"
+        f"cache instead, delete {folder if found & HIDDEN else _pattern(folder, settings)}{way_in}"
     )
 
 
