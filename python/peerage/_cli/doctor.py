@@ -523,6 +523,8 @@ class Doctor:
         counts = replica_health.total([told_stats.read(said)[1] for other, said in answers if said and other == address])
         if fault := replica_health.journal_fault(counts):
             self.find("fault", address, "journal", fault, 'Search its log for "The journal"')
+        elif note := replica_health.unkept_elsewhere(counts):
+            self.find("note", address, "journal", note, "Run this release with PEER_JOURNAL=true on all hosts")
 
     def _ask_workers(self, observer: Peers, address: str) -> None:
         """Ask the workers for their patches, polls and figures, unless this one was among those that were asked before."""

@@ -43,6 +43,12 @@ def journal_fault(counts: Mapping[str, float]) -> str | None:
     return None
 
 
+def unkept_elsewhere(counts: Mapping[str, float]) -> str | None:
+    if journal(counts) == "other hosts" and counts["sets_at_risk"]:
+        return f"{WHY_AT_RISK['other hosts']}: a crash of all hosts would lose the set values"
+    return None
+
+
 def missing_hosts(counts: Mapping[str, float]) -> str | None:
     if counts["hosts_missing"] == 1:
         return "1 host of PEERS is missing: if it serves, the fleet is split"
@@ -53,7 +59,8 @@ def missing_hosts(counts: Mapping[str, float]) -> str | None:
 
 def awaited_hosts(addresses: Iterable[str]) -> str | None:
     hosts = ", ".join(sorted(set(addresses)))
-    return f"The recovery waits for {hosts}: set values return if all hosts start within 5 minutes" if hosts else None
+    condition = "all hosts start with their old journals within 5 minutes"
+    return f"The recovery waits for {hosts}: set values return if {condition}" if hosts else None
 
 
 def crash_cost(counts: Mapping[str, float]) -> str:
@@ -64,7 +71,8 @@ def crash_cost(counts: Mapping[str, float]) -> str:
             limit = ", as long as the server's master lives"
         return f"A crash of all workers would lose no set value{limit}"
     why = WHY_AT_RISK[journal(counts)]
-    return f"A crash of all workers would lose the set values (about {counts['sets_at_risk']:,}): {why}"
+    count = f" (about {counts['sets_at_risk']:,})" if counts["sets_at_risk"] else ""
+    return f"A crash of all workers would lose the set values{count}: {why}"
 
 
 def loss(counts: Mapping[str, float]) -> str | None:

@@ -114,6 +114,9 @@ def test_a_host_without_a_journal_is_reported(site):
     first("eval", "log_in('ann')")
     until(lambda: first("eval", "health(peers)['journal']") == "other hosts")
     assert "A crash of all workers would lose the set values" in site.run("status")
+    line = "a crash of all hosts would lose the set values"
+    until(lambda: any(line in note for note in first("eval", "health(peers)['notes']")))
+    assert any(line in found["said"] for found in json.loads(site.run("doctor", "--json"))["findings"])
 
 
 @pytest.mark.parametrize("rolled_back", [(0,), (0, 1)])
