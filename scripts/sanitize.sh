@@ -39,7 +39,8 @@ case ${SANITIZER:=address} in
         tests+=" tests/values/test_values.py tests/values/test_records.py tests/cache/functions/test_native_hits.py"
         tests+=" tests/cache/functions/test_kept_results.py tests/cache/functions/test_readonly.py"
         tests+=" tests/node/test_unix_sockets.py tests/cache/test_patterns.py tests/node/processes/test_warm_restart.py"
-        tests+=" tests/throttles/test_throttle_rules.py"
+        tests+=" tests/throttles/test_throttle_rules.py tests/system/fleet/test_latches.py tests/http/test_http_ranges.py"
+        tests+=" tests/http/test_http_reads.py tests/http/test_http_writes.py tests/http/test_http_throttles.py"
         tests+=" --deselect tests/node/test_fork.py::test_a_child_forked_while_threads_ask_does_not_hang"
         tests+=" --deselect tests/cache/test_async_answers.py::test_the_others_get_their_answers_although_one_task_forks"
         ;;
@@ -47,6 +48,7 @@ case ${SANITIZER:=address} in
         flags=-fsanitize=thread
         libraries=libtsan.so
         tests="tests/cache/test_cache.py tests/system/fleet/test_failures.py tests/throttles/test_throttle_rules.py"
+        tests+=" tests/http/test_http_reads.py tests/http/test_http_writes.py tests/system/fleet/test_host_crashes.py"
         ;;
     *) die "SANITIZER is $SANITIZER; it must be address or thread" ;;
 esac
