@@ -7,6 +7,7 @@
 
 #include "core/journal/journal.h"
 #include "sim/host_crashes.h"
+#include "sim/write_chaos.h"
 
 static void no_logout_is_undone_and_no_promised_session_is_lost(void **state)
 {
@@ -43,6 +44,13 @@ static void a_confirmed_delete_is_on_two_disks(void **state)
     assert_int_equal(host_crashes(21048, 1, 0, stderr, NULL), 0);
 }
 
+/* A host empties itself after a long partition, while records of its former entries still wait for their append. */
+static void an_emptied_host_begins_its_journal_without_its_former_entries(void **state)
+{
+    (void)state;
+    assert_true(write_chaos(284, 1, &(struct write_options){.with_disks = true, .out = stderr}));
+}
+
 static void the_seeds_miss_the_roll(void **state)
 {
     uint64_t seed = 1;
@@ -61,6 +69,7 @@ int main(void)
         cmocka_unit_test(a_late_worker_does_not_judge_the_files_by_their_age),
         cmocka_unit_test(a_dropped_value_keeps_its_predecessor_out),
         cmocka_unit_test(a_confirmed_delete_is_on_two_disks),
+        cmocka_unit_test(an_emptied_host_begins_its_journal_without_its_former_entries),
         cmocka_unit_test(the_seeds_miss_the_roll),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
