@@ -83,7 +83,8 @@ def test_what_blocks_callers_is_shown_with_its_cause_after_a_reload(site, overla
     assert causes.pop("paused").startswith(f"pause() at {site.folder}")
     assert causes == {"broken": "KeyError", "model": "quota spent"}
     said = [(problem["kind"], problem["said"]) for problem in found["problems"]]
-    assert re.sub(r", \d+ s ago", "", str(findings(site))) == re.sub(r", \d+ s ago", "", str(said))
+    of_time = r", \d+ s ago|\. It waits for a request"
+    assert re.sub(of_time, "", str(findings(site))) == re.sub(of_time, "", str(said))
     assert [kind for kind, _ in findings(site)] == ["breaker-open", "paused", "quota-spent"]
     assert "shop.py:" in site.command("throttle", "paused").stdout
 

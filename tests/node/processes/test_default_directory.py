@@ -198,6 +198,7 @@ def test_a_declared_directory_is_refused_until_the_default_one_is_empty(shell, h
     files = re.search(r"move (\S+) into", refusal)[1]
     subprocess.run(way_out.format(files=files, new=tmp_path / "new"), shell=True, check=True)
     assert once(shell, READ, **declared)[0] == (1 if way_out.startswith("mv") else None)
+    once(shell, STORE, **declared)
     assert str(tmp_path / "new") in once(shell, "error_of(peers.start)", **default)
 
 
