@@ -49,6 +49,7 @@ case ${SANITIZER:=address} in
         libraries=libtsan.so
         tests="tests/cache/test_cache.py tests/system/fleet/test_failures.py tests/throttles/test_throttle_rules.py"
         tests+=" tests/http/test_http_reads.py tests/http/test_http_writes.py tests/system/fleet/test_host_crashes.py"
+        tests+=" --deselect tests/system/fleet/test_host_crashes.py::test_a_rollback_undoes_no_logout"     # it runs a compiler
         ;;
     *) die "SANITIZER is $SANITIZER; it must be address or thread" ;;
 esac

@@ -62,6 +62,8 @@ def test_an_add_fails_in_windows_until_the_value_is_gone(workers):
         until_answered(backup, False, 1, "aread", "aadd", key, "second")
         assert reader("read", "get", key)[0] == "first"
         owner("call", "sessions", *end)
+        # The backup must apply a clear before the next add, whose record the clear would take out of its window.
+        assert backup("read", "get", key)[0] is None
 
     assert reader("call", "sessions", "add", key, "tagged", tags=["ann"])
     assert reader("read", "add", key, "second")[:2] == [False, 0]
