@@ -84,7 +84,7 @@ def _find_before_start(lookups: Iterator[int], scheme: str, host: str, port: int
     return named
 
 
-def add(record: NamedUpstream, shield: Shield) -> None:
+def add(record: NamedUpstream, shield: Shield, quotas: dict[str, str]) -> None:
     for check in before_naming:
         check(record.origin)
     with _lock:
@@ -94,13 +94,14 @@ def add(record: NamedUpstream, shield: Shield) -> None:
             )
         _named[record.origin] = _Named(Cover.of(shield), record)
         upstreams.named[record.origin] = record
+        upstreams.quotas[record.origin] = quotas
         _forget_hosts()
 
 
 def remove(record: NamedUpstream) -> None:
     with _lock:
         if upstreams.named.get(record.origin) is record:
-            del _named[record.origin], upstreams.named[record.origin]
+            del _named[record.origin], upstreams.named[record.origin], upstreams.quotas[record.origin]
             _forget_hosts()
 
 

@@ -121,8 +121,7 @@ def upstream(
     record = NamedUpstream(name, cache.name, throttle.name if isinstance(throttle, Throttle) else None)
     limits = {"": throttle if isinstance(throttle, Mapping) else getattr(throttle, "_limits", {})}
     limits |= {pattern.text: pattern.limits for pattern in patterns}
-    record.quotas = {text: each["quota"] for text, each in limits.items() if each.get("quota")}
-    _registry.add(record, shield)
+    _registry.add(record, shield, {text: each["quota"] for text, each in limits.items() if each.get("quota")})
     return Upstream(record)
 
 

@@ -11,17 +11,19 @@ from collections.abc import Container
 
 @dataclasses.dataclass
 class NamedUpstream:
-    """Describes one active call of `upstream`. `origin` may have a wildcard, as in "https://*.example.com"."""
+    """Describes one active call of `upstream`. `origin` may have a wildcard, as in "https://*.example.com".
+
+    A function's argument may hold this record, so a new field would change that function's keys."""
 
     origin: str
     cache: str
     # The throttle's name, if the caller has passed one; others are named after their origin.
     throttle: str | None = None
-    quotas: dict[str, str] = dataclasses.field(default_factory=dict)  # by pattern; "" is the origin's own quota
     is_called: bool = False  # this process has made a request to the origin, or served one from the cache
 
 
 named: dict[str, NamedUpstream] = {}  # by origin
+quotas: dict[str, dict[str, str]] = {}  # by origin and pattern; "" is the origin's own quota
 
 
 def naming(origin: str, names: Container[str]) -> str | None:
@@ -34,4 +36,5 @@ def naming(origin: str, names: Container[str]) -> str | None:
 
 def rows() -> list[dict[str, object]]:
     """Return the record as plain values, in the order of the origins."""
-    return [dataclasses.asdict(upstream) for _, upstream in sorted(named.copy().items())]
+    records = sorted(named.copy().items())
+    return [dataclasses.asdict(record) | {"quotas": quotas.get(origin, {})} for origin, record in records]
