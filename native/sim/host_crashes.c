@@ -26,7 +26,8 @@ struct site {
     struct session_clients clients;
     uint32_t hosts[HOSTS_MAX], workers, guest;      /* nodes, as bits. The guest is on the last host */
     unsigned host_count;
-    bool is_full, was_set_back;
+    bool is_full;
+    int64_t set_back_ms;        /* how far the clocks are behind the latest time that they have shown */
     struct disk backup;
     const char *failure, *ending, *mishap;
     FILE *trace;
@@ -91,6 +92,13 @@ static void shut_down(struct site *s, uint32_t nodes)
         work(s, 20);
 }
 
+static void step_clocks(struct site *s, int64_t by_ms)
+{
+    tell(s, "step the clocks", 0);
+    s->set_back_ms = s->set_back_ms > by_ms ? s->set_back_ms - by_ms : 0;
+    fleet_step_clocks(s->fleet, s->workers | s->guest, by_ms);
+}
+
 static void cut(struct site *s, uint32_t host)
 {
     tell(s, "cut", host);
@@ -145,7 +153,7 @@ static void change_members(struct site *s)
         work(s, delay_ms(s, 30000));
     }
     /* A host with PEERS starts as new. Only then can its workers replace predecessors that seem to have started later. */
-    if (s->was_set_back && !(running(s) & host)) {
+    if (s->set_back_ms && !(running(s) & host)) {
         tell(s, "boot as a new host", nodes);
         fleet_boot_new_hosts(s->fleet, nodes);
     } else {
@@ -170,10 +178,7 @@ static void begin_fault(struct site *s)
         work(s, ms / 2);
         break;
     case 3:
-        tell(s, "step the clocks", 0);
-        int64_t by_ms = below(s, 2) ? 3600000 : -(int64_t)ms;
-        s->was_set_back |= by_ms < 0;
-        fleet_step_clocks(s->fleet, s->workers | s->guest, by_ms);
+        step_clocks(s, below(s, 2) ? 3600000 : -(int64_t)ms);
         break;
     default:
         change_members(s);
@@ -344,10 +349,10 @@ static void play_round(struct site *s, struct tally *tally)
     fleet_run(s->fleet, delay_ms(s, 4 * HORIZON_MS));
     /* GUARANTEES: "a process that starts after a step back is behind by that step, until it meets a worker or a file". */
     bool all_have_files = ending != AMID_FAULT && mishap != NEW_HOST && mishap < LOST_DISK;
-    if (below(s, 3) == 0) {
-        tell(s, "step the clocks", 0);
-        fleet_step_clocks(s->fleet, s->workers | s->guest, all_have_files && below(s, 4) ? -(int64_t)delay_ms(s, 36000000) : 3600000);
-    }
+    if (below(s, 3) == 0)
+        step_clocks(s, all_have_files && below(s, 4) ? -(int64_t)delay_ms(s, 36000000) : 3600000);
+    if (!all_have_files && s->set_back_ms > 0)
+        step_clocks(s, s->set_back_ms);
     s->journal->read_ms = below(s, 3) ? 0 : delay_ms(s, 200);
     bring_back(s, fleet, ending, mishap);
     s->journal->read_ms = 0;
