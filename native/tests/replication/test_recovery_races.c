@@ -234,7 +234,7 @@ static void a_delegated_delete_reports_its_value_although_the_disk_is_slow(void 
     wal_done(replication_of(f, owner), wal_status(replication_of(f, owner))->ticket, true, fleet_now_ms(f), &fx);
     fleet_apply(f, owner, &fx);
     effects_deinit(&fx);
-    fleet_run(f, 100);
+    fleet_run(f, config.timeout_ms / 2 + 20);       /* the backup waits that long for its own append (wal_answers.c) */
     assert_true(delete->done);
     assert_int_equal(delete->sum, 1);
     fleet_free(f);

@@ -72,7 +72,7 @@ def _of_new_keys(total: WorkerRow, sampled: Sampled | None) -> str:
     else:
         observed = "kept changing"
     observation = f"The {named} {observed} in {sampled['runs']:,} runs."
-    if not set(sampled["changing"]).isdisjoint(sampled["objects"]):  # `ignore=` would mix up different objects
+    if not set(sampled["changing"]).isdisjoint(sampled["objects"]):  # ignoring it would mix up different objects
         if total["tables"]:  # a row with `__cache_key__` would add a dependency on its busy table
             cure = f"{cures.PASS_PARTS}. If it is a row, {cures.PASS_ID}."
         else:
