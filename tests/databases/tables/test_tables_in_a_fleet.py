@@ -84,7 +84,7 @@ def test_tenants_with_equal_tables_get_their_own_results(database, shops):
     place = database("postgresql")
     [worker] = shops("django", place, ENABLE_PEERS="false")
     worker(
-        "@cached(ttl='1h', tables=True, vary=lambda: tenant)\n"
+        "@cached(ttl='1h', tables=True, vary=lambda: tenant, acknowledge=['database'])\n"
         f"def own(): return ran(sql({SUM!r}))\n"
         "def visit(name, line):\n"
         "    globals()['tenant'] = name\n"
