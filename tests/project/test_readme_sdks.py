@@ -161,7 +161,7 @@ def test_the_django_site_survives_a_404_a_hang_and_a_429(apis, start):
 
         api.status = 429
         assert [site.get(f"/{view}/limited-{number}").status for number in range(8)] == [429] * 8
-        assert len(api.visits) == 1 + 8 + (1 if view == "embed" else 4)  # each thumbnail is a route
+        assert len(api.visits) == 1 + 8 + 1  # a model is one route, and so is a path pattern
         assert site.get(f"/{view}/first").status == 200
 
     apis["embed"].status = 200

@@ -14,11 +14,11 @@ from .._cache.dependent.runs import current
 from .._cache.loading.screen import Receiver
 from .._cache.loading.work import Work
 from .._cache.terms import Terms
-from .._keys.sources import digest_of
+from .._keys.sources import BETWEEN, digest_of
 from .._keys.variants import GROUP_TAG
 from .._native import Node, has_tag
 from .keys.chosen_databases import Chooser, note_database
-from .keys.databases import BETWEEN, address_of
+from .keys.databases import address_of
 
 OF_A_DATABASE = f"{GROUP_TAG}database"
 

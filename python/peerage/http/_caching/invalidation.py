@@ -57,7 +57,8 @@ def delete_places(node: Node, places: list[Place], call: Call) -> bool | Corouti
             confirmation: Any = _Confirmation(node)
             client.change_many(batch, confirmation)
             contextvars.Context().run(client.run)  # on one host without a journal, this saves a loop iteration
-            return confirmation.done() or confirmation.wait(waits.news_s(call))
+            confirmed: bool | Coroutine[Any, Any, bool] = confirmation.done() or confirmation.wait(waits.news_s(call))
+            return confirmed
         node.ready().change_many(*batch)
         node.note_write()
     except expected(Error) as error:

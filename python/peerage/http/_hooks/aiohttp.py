@@ -313,7 +313,7 @@ class _Call(Call):
             self.response.close()
 
     def is_as_keyed(self) -> bool:
-        return self.read_route(anew=True) == self.route
+        return bool(self.read_route(anew=True) == self.route)
 
     def detach(self) -> Detached:
         request = copy.copy(self.request)

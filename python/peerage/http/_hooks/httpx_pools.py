@@ -174,7 +174,7 @@ class _Call(StreamCall):
         return self.reads_all()
 
     def is_as_keyed(self) -> bool:
-        return _route_of(self._pool, self._sent, anew=True) == self.route
+        return bool(_route_of(self._pool, self._sent, anew=True) == self.route)
 
     def added_headers(self) -> Headers:
         if not self.sent_at or self._sent.headers == self._given_headers:

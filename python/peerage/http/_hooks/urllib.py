@@ -121,7 +121,7 @@ class _Call(ClientCall):
         return self.head_of(low, low.headers)
 
     def is_as_keyed(self) -> bool:
-        return self.read_route(anew=True) == self.route
+        return bool(self.read_route(anew=True) == self.route)
 
     def detach(self) -> Detached:
         handlers = getattr(getattr(self._opening.handler, "parent", None), "handlers", ())
