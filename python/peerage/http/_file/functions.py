@@ -82,8 +82,10 @@ def _alone() -> Iterator[None]:
         os.environ[name] = value
         yield
     finally:
-        os.environ.pop(name, None)
-        os.environ.update({} if before is None else {name: before})
+        if before is None:
+            os.environ.pop(name, None)
+        else:
+            os.environ[name] = before
         lock.release()
 
 
