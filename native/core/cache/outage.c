@@ -4,7 +4,8 @@
  * caller of another node is sent on to the next rank, and is parked at its own node if none knows.
  *
  * A read with a function is not parked, since it can make a value. But if both replicas have just crashed, it pauses
- * for their successor: with a journal, the key may have a set value.
+ * for their successor: with a journal, the key may have a set value. After a crash of all hosts it pauses for their
+ * files, but not for a host that is absent.
  */
 #include "core/cache/cache_state.h"
 
@@ -51,6 +52,14 @@ bool outage_awaits_successor(const struct cache *s, const struct flight *f, uint
         has_just_failed |= now_ms < health->avoided_ms + s->config.timeout_ms;      /* parked reads fail all the time */
     }
     return has_just_failed;
+}
+
+bool outage_awaits_reading(const struct cache *s, const struct flight *f, uint64_t now_ms)
+{
+    struct store_hit hit;
+
+    return s->view.awaits_reading && !f->fresh && can_load(s, f) && !marks_function_of(f->key).bytes &&
+           !store_get(s->store, f->key, now_ms, false, &hit);
 }
 
 /* Reads without one. */

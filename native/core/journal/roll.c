@@ -110,6 +110,22 @@ static bool has_unheard_worker(const struct scan *s)
     return false;
 }
 
+/* Return whether each host on the roll has a worker here, or may be that of a worker that has yet to check its files. */
+static bool may_all_be_back(const struct scan *s)
+{
+    bool are_all_back = true;
+
+    FOREACH_NAME(&s->files, name) {
+        bool is_back = false;
+        FOREACH_PEER(s, p) {
+            bool is_undescribed = p->report.step <= ROLL_UNREADY && !p->report.files.lineage;
+            is_back |= is_other_worker(p) && (p->report.files.lineage == name->id || is_undescribed);
+        }
+        are_all_back &= is_back;
+    }
+    return are_all_back;
+}
+
 /* Files that can't be used. */
 
 /* Return whether a worker may have crashed. If all have stopped gracefully, handoffs or snapshots have their entries. */
@@ -220,6 +236,9 @@ enum look roll_follow(struct journal *j, struct port *port, struct scan *s)
 
     if (step == ROLL_RUNNING || step == ROLL_SHARING)
         return LOOK_DONE;
+    lock(port);
+    barrier_note_presence(j->replication, may_all_be_back(s), port->now_ms);
+    unlock(port);
     if (s->is_guest)
         return s->is_candidate && step == ROLL_UNREADY ? get_ready(j, port, s) : LOOK_DONE;
     if (s->is_candidate && step < ROLL_SHARING && has_comrade_at(s, ROLL_SHARING)) {

@@ -164,7 +164,7 @@ void awaited_hosts_tick(struct replication *r)
 {
     struct view *v = r->view;
 
-    r->hosts.waits = v->awaits_hosts = false;
+    r->hosts.waits = v->awaits_hosts = v->awaits_reading = false;
     if (!v->list || v->list->self < 0)
         return;
     /* Only workers wait for the saved hosts. Otherwise a command-line process would block while all workers are
@@ -176,6 +176,7 @@ void awaited_hosts_tick(struct replication *r)
     if (r->now_ms >= r->hosts.wait_until_ms || !keeps_rule(r, RULE_AWAIT_HOSTS))
         return;
     r->hosts.waits = v->awaits_hosts = (has_stopped && lacks_values) || barrier_awaits_hosts(r);
+    v->awaits_reading = barrier_awaits_hosts(r) && r->barrier.may_all_be_back;
     FOREACH_PARTNER(r, p)
         v->awaits_hosts |= p->sync.waits && wall_ms(r) < p->member->started_ms + START_WAIT_MS + POLL_MS;
     if (v->awaits_hosts) {

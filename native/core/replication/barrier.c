@@ -54,6 +54,13 @@ bool barrier_describe(struct replication *r, const struct roll_files *files, uin
     return true;
 }
 
+void barrier_note_presence(struct replication *r, bool may_all_be_back, uint64_t now_ms)
+{
+    r->now_ms = max_u64(r->now_ms, now_ms);
+    r->barrier.may_all_be_back = may_all_be_back;
+    awaited_hosts_tick(r);
+}
+
 void barrier_put_report(const struct replication *r, struct writer *w)
 {
     const struct roll_report *own = &r->barrier.own;

@@ -62,6 +62,7 @@ struct barrier {
     struct roll_report own;
     enum elder elder;
     bool has_lost_owner;
+    bool may_all_be_back;               /* no host on the roll is known to be absent */
     uint64_t elder_lost_ms, rest_until_ms;
     uint64_t begun_ms, progress_ms;     /* when the current attempt began, and last made progress */
     uint64_t losses;                    /* how often tombstones had been lost when the attempt began */
@@ -90,6 +91,8 @@ struct barrier_status barrier_status(struct replication *, uint64_t now_ms);
 struct roll_report barrier_report_of(const struct replication *, uint64_t node_id, bool *is_met);
 /* Set what this node says of its files. Returns whether that has changed. */
 bool barrier_describe(struct replication *, const struct roll_files *, uint64_t now_ms);
+/* Note whether all hosts on the roll may be back. Reads with a function wait for the files only then. */
+void barrier_note_presence(struct replication *, bool may_all_be_back, uint64_t now_ms);
 /* Enter a step, unless the node has changed its step or begun a new attempt since it made the report `seen`. */
 void barrier_enter(struct replication *, const struct roll_report *seen, enum roll_step, uint64_t now_ms);
 /* Make the node provisional before it reads its files. Returns false if `seen` is outdated, as in barrier_enter. */

@@ -51,6 +51,16 @@ static void an_emptied_host_begins_its_journal_without_its_former_entries(void *
     assert_true(write_chaos(284, 1, &(struct write_options){.with_disks = true, .out = stderr}));
 }
 
+/* All hosts are back, and none has begun to read its files, when a read with a function asks for a set value. */
+static void a_load_waits_for_the_files_of_hosts_that_are_back(void **state)
+{
+    static const uint64_t seeds[] = {709, 927, 946, 1496, 1595};
+
+    (void)state;
+    for (size_t k = 0; k < ARRAY_COUNT(seeds); k++)
+        assert_true(write_chaos(seeds[k], 1, &(struct write_options){.with_disks = true, .out = stderr}));
+}
+
 static void the_seeds_miss_the_roll(void **state)
 {
     uint64_t seed = 1;
@@ -70,6 +80,7 @@ int main(void)
         cmocka_unit_test(a_dropped_value_keeps_its_predecessor_out),
         cmocka_unit_test(a_confirmed_delete_is_on_two_disks),
         cmocka_unit_test(an_emptied_host_begins_its_journal_without_its_former_entries),
+        cmocka_unit_test(a_load_waits_for_the_files_of_hosts_that_are_back),
         cmocka_unit_test(the_seeds_miss_the_roll),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
