@@ -13,16 +13,14 @@ callers of the same name don't count it.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from .. import _native
 from .._base.durations import BOUNDED_S_MAX
+from .._base.greenlets import run_to_end
 from . import _arguments, _waits
 from ._block import FAILED, NEITHER, SUCCEEDED, Block
-from ._throttle import PLAIN_COST
-
-if TYPE_CHECKING:
-    from .. import _native
-    from ._throttle import Throttle
+from ._throttle import PLAIN_COST, Throttle
 
 __all__ = ["FAILED", "NEITHER", "SUCCEEDED", "Slot", "aenter", "enter"]
 
@@ -77,43 +75,31 @@ class Slot:
         return ticket
 
 
-def _terms_of(throttle: Throttle, cost: int | None, wait_s: float | None) -> tuple[int, int]:
-    """Return how many milliseconds a caller may wait, and the cost of its block."""
-    wait_ms = throttle._wait_ms
-    if wait_s is not None:
-        wait_ms = _arguments.UNLIMITED if wait_s > BOUNDED_S_MAX else math.ceil(wait_s * 1000)
-    return wait_ms, PLAIN_COST if cost is None else throttle.turn(cost).cost
-
-
 def enter(throttle: Throttle, cost: int | None = None, wait_s: float | None = None) -> Slot:
     """Wait for the caller's turn, or raise ThrottledError. A `cost` is as for `Throttle.turn`, so it needs a quota.
 
     `wait_s` replaces the throttle's `wait`."""
-    terms = _terms_of(throttle, cost, wait_s)
-    if not _waits.is_prepared(throttle._node):
-        _waits.prepare(throttle._node)
-    ticket = None
-    try:
-        ticket = throttle._enqueue_slot(*terms, True)
-        if throttle._claim(ticket) is not True:
-            throttle._wait_for_turn(ticket)
-        return Slot(throttle, ticket)
-    except BaseException:
-        if ticket is not None:
-            throttle._abandon(ticket)
-        raise
+    return run_to_end(aenter(throttle, cost, wait_s, is_async=False))
 
 
-async def aenter(throttle: Throttle, cost: int | None = None, wait_s: float | None = None) -> Slot:
-    """Wait for the caller's turn on an event loop, as `enter` does in a thread."""
-    terms = _terms_of(throttle, cost, wait_s)
+async def aenter(
+    throttle: Throttle, cost: int | None = None, wait_s: float | None = None, *, is_async: bool = True
+) -> Slot:
+    """Do the work of `enter`. It suspends only with `is_async`."""
+    wait_ms = throttle._wait_ms
+    if wait_s is not None:
+        wait_ms = _arguments.UNLIMITED if wait_s > BOUNDED_S_MAX else math.ceil(wait_s * 1000)
+    cost = PLAIN_COST if cost is None else throttle.turn(cost).cost
     if not _waits.is_prepared(throttle._node):
-        await _waits.aprepare(throttle._node)
+        await _waits.aprepare(throttle._node, is_async=is_async)
     ticket = None
     try:
-        ticket = throttle._enqueue_slot(*terms, True)
+        ticket = throttle._enqueue_slot(wait_ms, cost, True)
         if throttle._claim(ticket) is not True:
-            await throttle._await_turn(ticket)
+            if is_async:
+                await throttle._await_turn(ticket)
+            else:
+                throttle._wait_for_turn(ticket)
         return Slot(throttle, ticket)
     except BaseException:
         if ticket is not None:
