@@ -6,6 +6,6 @@ The engine decides (native/core/throttle).
 - `_block.py` enters and leaves their blocks, and `_slots.py` does the same for shielded clients.
 - `_arguments.py` reads the limits, and `_retry_after.py` the length of a pause.
 - `_saved_pauses.py` stores pauses, so that they outlast a crash.
-- `_waits.py` waits for the engine, and `_refusals.py` turns the engine's refusals into exceptions.
+- `_waits.py` waits for the engine.
 - `_reports.py` describes the throttles for monitoring, and `_hints.py` logs advice.
 """

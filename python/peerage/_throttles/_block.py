@@ -4,23 +4,31 @@ from __future__ import annotations
 
 import asyncio
 import time
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from .. import _native
+from .._base import checks
+from .._base.expected import Expected
 from .._base.interruptions import is_own_cancellation
-from .._errors.throttled import ThrottledError
+from .._errors.throttled import UNKNOWN_RETRY_S, ThrottledError
+from .._node.node import Node
 from . import _hints, _reports, _waits
-from ._refusals import refusal
-
-if TYPE_CHECKING:
-    from .._base.expected import Expected
-    from .._node.node import Node
 
 # Leaving a block waits until the decider (the member that runs the throttle) has the report. The next caller in any
 # worker then finds the slot free and the failure counted. After this timeout, the caller goes on without waiting.
 EXIT_MS_MAX = 100
 ABORT_S = 0.01  # the time that the upstream gets to notice an aborted request
 NEITHER, SUCCEEDED, FAILED = range(3)  # the engine's `enum throttle_outcome`
+
+# Maps each value of the engine's `enum throttle_answer` to a reason and its explanation.
+_REASONS = {
+    2: ("concurrency", "its concurrency limit is reached, and no slot became free in time"),
+    3: ("rate", "its rate limit is reached"),
+    4: ("paused", "it is paused"),
+    5: ("breaker", "its circuit breaker is open, after too many failures in a row"),
+    6: ("full", _hints.NO_ROOM),
+    7: ("closed", "this worker has shut down while the throttle was in use"),
+}
 
 B = TypeVar("B", bound="Block")
 
@@ -92,9 +100,17 @@ class Block(_native.Blocks):
             raise self._refusal(*verdict)
 
     def _refusal(self, answer: int, retry_after_ms: int) -> ThrottledError:
-        error = refusal(self.name, answer, retry_after_ms, self._limits)
-        _reports.note_refusal(self.name, self._limits, error.reason)
-        _hints.after_refusal(self._node, self.name, error.reason)
+        """Return the exception for a refusal. Its message has no time, so that the log can recognize duplicates."""
+        reason, explanation = _REASONS[answer]
+        if reason == "rate" and "quota" in self._limits:  # the engine has one answer for both
+            explanation = f"its quota is spent, or {explanation}" if "rate" in self._limits else "its quota is spent"
+        text = f"the throttle {checks.shown(self.name)} has refused this call: {explanation}"
+        retry_after = retry_after_ms / 1000 or UNKNOWN_RETRY_S
+        error = ThrottledError(text, name=self.name, reason=reason, retry_after=retry_after)
+        if retry_after_ms:
+            error._ends_at_ms = _native.wall_ms() + retry_after_ms
+        _reports.note_refusal(self.name, self._limits, reason)
+        _hints.after_refusal(self._node, self.name, reason)
         return error
 
     def _outcome_of(self, kind: type[BaseException], error: BaseException | None) -> int:

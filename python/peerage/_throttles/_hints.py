@@ -6,19 +6,16 @@ import dataclasses
 import json
 import logging
 import weakref
-from typing import TYPE_CHECKING
 
 from .. import _native
 from .._base import checks, greenlets
 from .._base.interruptions import ignoring
 from .._base.warn_once import warn_once
 from .._node import usage
+from .._node.node import Node
 from . import _reports
-from ._refusals import NO_ROOM
 
-if TYPE_CHECKING:
-    from .._node.node import Node
-
+NO_ROOM = "at most 131,072 throttles can be in use at once, with 65,536 waiting callers"
 LONG_WAIT_S = 0.05
 LONG_BLOCK_S = 10
 LOAD_TIMEOUT_S = 10.0  # the default of the setting `load_timeout`

@@ -122,10 +122,7 @@ def engine_rows(native: _native.Node) -> list[dict[str, Any]]:
 
 def engine_row(native: _native.Node, name: str) -> dict[str, Any]:
     """Return the engine's statistics for one name, or an empty dict if the name was not used recently."""
-    for row in engine_rows(native):
-        if row["name"] == name:
-            return row
-    return {}
+    return next((row for row in engine_rows(native) if row["name"] == name), {})
 
 
 def oldest_blocks(native: _native.Node, least_s: float = 0) -> dict[str, RunningBlock]:

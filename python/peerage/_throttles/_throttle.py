@@ -16,7 +16,6 @@ from .._node.node import Node
 from .._node.processes._state import saved_throttles
 from . import _arguments, _hints, _reports, _retry_after, _saved_pauses, _waits
 from ._block import Block
-from ._refusals import NO_ROOM
 from ._turn import Turn
 
 RESUME = -1
@@ -151,7 +150,7 @@ class Throttle(Block):
         """Give the engine a pause or resume, and return the shard in which to save it."""
         if not self._pause(pause_ms):
             _hints.log_lack_of_room()
-            raise _native.FullError(f"there is no room for the throttle {checks.shown(self.name)}: {NO_ROOM}")
+            raise _native.FullError(f"there is no room for the throttle {checks.shown(self.name)}: {_hints.NO_ROOM}")
         _reports.note_pause(self.name, self._limits, pause_ms, cause)
         return _native.pause_shard_of(self.name.encode())
 
