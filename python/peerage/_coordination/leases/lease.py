@@ -11,7 +11,7 @@ from typing import Any, Literal
 from ..._base import checks, durations
 from ..._native import ClosedError, Error, UnsupportedError
 from ..._base.durations import Seconds
-from ..._base.greenlets import Wakeup
+from ..._base.greenlets import Wakeup, run_to_end
 from ..._base.moved import exported
 from ..._node.loops import in_loop, next_change
 from ..._node.processes._closing import REFUSAL
@@ -185,11 +185,19 @@ class Hold:
         limit = self._limit if claim.answers else max(self._limit or math.inf, ANSWER_S)
         return min(since + limit, self._closes_at) - boot_time()
 
-    def _enter(self, claim: Claim) -> Held:
-        """The end of waiting."""
+    async def _wait(self, seconds: float, is_async: bool) -> None:
+        """Wait for a change of the claim. This and its callers suspend only with `is_async`, and block otherwise."""
+        if is_async:
+            await next_change(self._change, seconds)
+        else:
+            self._wakeup.wait(seconds)
+
+    async def _enter(self, claim: Claim, *, is_async: bool) -> Held:
+        """Wait for the lease, and write `begun`. After an exception, the caller must end the claim."""
+        since = boot_time()
+        while (left := self._wait_left(claim, since)) > 0:
+            await self._wait(left, is_async)
         state, reason = claim.state, claim.reason
-        if state not in ("held", "done"):
-            self._keeper.end(claim)
         if state == "refused":
             raise UnsupportedError(reason)
         if state == "closed":
@@ -201,12 +209,16 @@ class Hold:
         held = Held(self._keeper, claim)
         if state == "lost":         # while the event loop was busy
             raise held._lost()
+        await self._write(claim, self._begun, is_async=is_async)
         return held
 
-    def _is_writing(self, claim: Claim, text: str, until: float) -> bool:
-        return claim.state == "held" and claim.note != text and boot_time() < until
-
-    def _check_written(self, claim: Claim, text: str) -> None:
+    async def _write(self, claim: Claim, text: str | None, *, is_async: bool) -> None:
+        if text is None or claim.state == "done":
+            return
+        until = boot_time() + CONFIRM_S
+        self._keeper.write(claim, text)
+        while claim.state == "held" and claim.note != text and boot_time() < until:
+            await self._wait(until - boot_time(), is_async)
         if claim.note != text:
             raise LeaseLost(f'the arbiter did not confirm "{claim.name}": {text}')
 
@@ -215,33 +227,19 @@ class Hold:
     def __enter__(self) -> Held:
         if in_loop() and self._keeper.is_in_use(self._name):
             raise RuntimeError(f'a task may need this event loop to end the lease "{self._name}": use `async with`')
-        since = boot_time()
         claim = self._begin(self._wakeup.set)
         try:
-            while (left := self._wait_left(claim, since)) > 0:
-                self._wakeup.wait(left)
-            held = self._enter(claim)
-            self._write(claim, self._begun)
-            return held
+            return run_to_end(self._enter(claim, is_async=False))
         except BaseException:
             self._keeper.end(claim)
             raise
-
-    def _write(self, claim: Claim, text: str | None) -> None:
-        if text is None or claim.state == "done":
-            return
-        until = boot_time() + CONFIRM_S
-        self._keeper.write(claim, text)
-        while self._is_writing(claim, text, until):
-            self._wakeup.wait(until - boot_time())
-        self._check_written(claim, text)
 
     def __exit__(self, kind: Any, error: BaseException | None, trace: Any) -> None:
         assert self._claim is not None
         try:
             if kind is None and self._claim.state != "done":
                 Held(self._keeper, self._claim).check()
-                self._write(self._claim, self._done)
+                run_to_end(self._write(self._claim, self._done, is_async=False))
         finally:
             self._keeper.end(self._claim)
 
@@ -251,13 +249,9 @@ class Hold:
         self._loop, self._change = asyncio.get_running_loop(), asyncio.Event()
         self._task, self._body_runs, self._cancelled = asyncio.current_task(), False, False
         self._cancelling = getattr(self._task, "cancelling", int)()
-        since = boot_time()
         claim = self._begin(self._tell_loop)
         try:
-            while (left := self._wait_left(claim, since)) > 0:
-                await next_change(self._change, left)
-            held = self._enter(claim)
-            await self._awrite(claim, self._begun)
+            held = await self._enter(claim, is_async=True)
         except BaseException:
             self._keeper.end(claim)
             raise
@@ -276,15 +270,6 @@ class Hold:
             self._cancelled = True
             self._task.cancel()  # type: ignore[union-attr]
 
-    async def _awrite(self, claim: Claim, text: str | None) -> None:
-        if text is None or claim.state == "done":
-            return
-        until = boot_time() + CONFIRM_S
-        self._keeper.write(claim, text)
-        while self._is_writing(claim, text, until):
-            await next_change(self._change, until - boot_time())
-        self._check_written(claim, text)
-
     async def __aexit__(self, kind: Any, error: BaseException | None, trace: Any) -> None:
         assert self._claim is not None
         self._body_runs, held = False, Held(self._keeper, self._claim)
@@ -293,7 +278,7 @@ class Hold:
                 raise held._lost() from None
             if kind is None and self._claim.state != "done":
                 held.check()
-                await self._awrite(self._claim, self._done)
+                await self._write(self._claim, self._done, is_async=True)
         finally:
             self._keeper.end(self._claim)
 
