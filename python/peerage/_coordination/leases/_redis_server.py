@@ -72,11 +72,10 @@ class RedisServer:
         """
         try:
             return self._call_once(request)
-        except self._redis.TimeoutError as error:  # waiting again helps only if another server can take over
-            if not (self.has_not_run(error) and (self._sentinels or self._cluster_nodes)):
-                raise
         except Exception as error:
-            if not self.has_not_run(error):
+            # After a timeout, waiting again helps only if another server can take over.
+            is_futile = isinstance(error, self._redis.TimeoutError) and not (self._sentinels or self._cluster_nodes)
+            if is_futile or not self.has_not_run(error):
                 raise
         return self._call_once(request)
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import threading
+import time
 from collections.abc import Callable
 from typing import Any, Protocol, TypeVar
 
@@ -16,7 +18,6 @@ from ..._node.node import Node
 from ._postgres_names import stored_label, stored_name
 from ._postgres_server import PostgresPool, PostgresServer
 from ._redis_server import RedisServer, is_cluster, run_script
-from ._turns import Turns
 from .arbiter import RefusedError
 
 TIMEOUT_S = 5.0
@@ -112,7 +113,7 @@ class RedisStore:
     def __init__(self, url: str, prefix: str) -> None:
         self._prefix = prefix
         self._server = RedisServer(url, TIMEOUT_S, decodes=False, pings=True, keeps="a one-time code")
-        self._turns = Turns(self._server.max_connections or CONNECTIONS, TIMEOUT_S)
+        self._turns = Turns(self._server, self._server.max_connections or CONNECTIONS)
 
     def put(self, name: str, value: bytes, ttl: float) -> None:
         self._ask(lambda client: client.set(self._prefix + name, value, px=to_ttl_ms(ttl)))
@@ -128,15 +129,15 @@ class RedisStore:
         # The two lie in different slots. The first caller is the one who wins both.
         if not self._ask(lambda client: client.set(key, "", px=ttl_ms, nx=True)):
             return False
-        if _ask(self._server, self._turns, lambda client: run_script(client, REDIS_FIRST, [ends], name, ttl_ms)):
+        if self._turns.ask(lambda client: run_script(client, REDIS_FIRST, [ends], name, ttl_ms)):
             return True
         # It had been evicted, and must not last a second ttl.
-        _ask(self._server, self._turns, lambda client: client.delete(key))
+        self._turns.ask(lambda client: client.delete(key))
         return False
 
     def _ask(self, request: Callable[[Any], T]) -> T:
         """For a call that has changed nothing yet."""
-        return _ask(self._server, self._turns, request, self._server.has_not_run)
+        return self._turns.ask(request, self._server.has_not_run)
 
 
 def _first_at_once(client: Any, keys: list[str], name: str, ttl_ms: int) -> bool | None:
@@ -165,8 +166,8 @@ class PostgresStore:
     """Each question borrows a connection."""
 
     def __init__(self, url: str, label: str) -> None:
-        self._pool, self._label = PostgresPool(PostgresServer(url), TIMEOUT_S), label
-        self._turns = Turns(CONNECTIONS, TIMEOUT_S)
+        self._label = label
+        self._turns = Turns(PostgresPool(PostgresServer(url), TIMEOUT_S), CONNECTIONS)
 
     def put(self, name: str, value: bytes, ttl: float) -> None:
         self._change(PUT + " returning true", name, value, ttl)
@@ -185,20 +186,38 @@ class PostgresStore:
             connection.execute(CLEAN)
             return row
 
-        return _ask(self._pool, self._turns, request)
+        return self._turns.ask(request)
 
 
-def _ask(
-    server: RedisServer | PostgresPool, turns: Turns, request: Callable[[Any], T],
-    is_undone: Callable[[Exception], bool] = lambda error: False,
-) -> T:
-    """Raise errors of peerage in place of the drivers', and not chained to them: their frames have the password."""
-    try:
-        with turns.take():
-            return server.call(request)
-    except RefusedError:
-        raise
-    except expected(Exception) as error:
-        reason = server.url.explain(error)
-        outcome = "it has done nothing" if is_undone(error) else "it may have done what it was asked"
-    raise UnreachableError(f"the arbiter does not answer a request for a one-time code ({reason}): {outcome}")
+class Turns:
+    """Sends requests to a server, `count` at once, which limits the connections that a burst opens.
+
+    The others wait for as long as the server answers at least one request every TIMEOUT_S."""
+
+    def __init__(self, server: RedisServer | PostgresPool, count: int) -> None:
+        self._server = server
+        self._free = threading.Semaphore(count)
+        self._answered_at = 0.0
+
+    def ask(self, request: Callable[[Any], T], is_undone: Callable[[Exception], bool] = lambda error: False) -> T:
+        """Raise errors of peerage in place of the drivers', and not chained to them: their frames have the password."""
+        try:
+            return self._call_in_turn(request)
+        except RefusedError:
+            raise
+        except expected(Exception) as error:
+            reason = self._server.url.explain(error)
+            outcome = "it has done nothing" if is_undone(error) else "it may have done what it was asked"
+        raise UnreachableError(f"the arbiter does not answer a request for a one-time code ({reason}): {outcome}")
+
+    def _call_in_turn(self, request: Callable[[Any], T]) -> T:
+        began = time.monotonic()
+        while (left := max(began, self._answered_at) + TIMEOUT_S - time.monotonic()) > 0:
+            if self._free.acquire(timeout=left):
+                try:
+                    answer = self._server.call(request)
+                    self._answered_at = time.monotonic()
+                    return answer
+                finally:
+                    self._free.release()
+        raise TimeoutError("timed out")
