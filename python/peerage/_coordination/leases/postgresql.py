@@ -16,19 +16,19 @@ from typing import Any
 
 from ._guard import LOCK
 from ._postgres_names import StoredNames
-from ._postgres_server import PostgresServer, cut, driver, make_tables, socket_of, transaction
+from ._postgres_server import PostgresServer, cut, make_tables, socket_of, transaction
 from ._sightings import OPENING
 from .arbiter import AwayError
 from .rules import Beat, Pace, Reply, Round
 
 # A server that was restarted, or that took over from another one, may have lost its last transactions. Its start time
-# tells. `run` has it as earlier releases compare it, in the time zone and date style of a session. The note has it in UTC.
+# tells. `run` begins with it, as earlier releases stored it: in the time zone and date style of a session.
+# The note has it in UTC.
 STATE = """
 select run, opening, epoch, pg_postmaster_start_time()::text || ' ',
     (select text from peerage_note where fleet = %s and name = 'started'),
     to_char(pg_postmaster_start_time() at time zone 'UTC', 'YYYY-MM-DD HH24:MI:SS.US')
 from peerage_arbiter where fleet = %s"""
-TIMELINE = "select left(pg_walfile_name(pg_current_wal_lsn()), 8)"
 RECORD = "insert into peerage_note values (%s, %s, %s) on conflict (fleet, name) do update set text = excluded.text"
 CHANGE = """
 update peerage_arbiter set run = %s, opening = %s, epoch = greatest(epoch, %s)
@@ -97,7 +97,7 @@ class _Transaction:
 
     def __init__(self, connection: Any, fleet: str, round: Round) -> None:
         self._run, self._fleet, self._round = connection.execute, fleet, round
-        self._me, self._savepoint = round.beat.session, connection.transaction
+        self._me = round.beat.session
 
     def answer(self) -> Reply:
         round = self._round
@@ -155,19 +155,13 @@ class _Transaction:
         elif opening == round.opened:
             opening = ""
         if opening != was_opening or round.known_epoch > epoch or noted != started:
-            run_now = run if is_known else started_local + self._timeline()
+            run_now = run if is_known else started_local
             changed = self._run(CHANGE, [run_now, opening, round.known_epoch, self._fleet, run, was_opening])
             if not changed.rowcount:        # somebody else was faster
                 return self._state()
             self._run(RECORD, [server, "started", started])
             self._forget_sightings([] if opening else [OPENING])
         return opening, max(epoch, round.known_epoch)
-
-    def _timeline(self) -> str:
-        """Earlier releases expect it in `run`. They can't use a server that refuses these functions."""
-        with contextlib.suppress(driver().DatabaseError), self._savepoint():
-            return str(self._run(TIMELINE).fetchone()[0])
-        return ""
 
     def _raise_beat(self) -> None:
         found = self._run("select beat from peerage_session where fleet = %s and id = %s", [self._fleet, self._me])
