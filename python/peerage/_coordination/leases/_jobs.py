@@ -47,20 +47,16 @@ def check(function: Any) -> None:
 
 def run(function: Callable[[], Any], held: Held, node: Node) -> None:
     with node.closing.running_job():
-        _call(function, held, node)
-
-
-def _call(function: Callable[[], Any], held: Held, node: Node) -> None:
-    with job_connections(keeps=False):
-        result = function()
-    if inspect.isawaitable(result):
-        loop = node.loops.lasting()
-        if loop is None or not loop.is_running():
-            asyncio.run(_await_while_held(result, held))
-        else:
-            _run_on(loop, result, held, node)
-    elif inspect.isgenerator(result) or inspect.isasyncgen(result):
-        raise TypeError(GENERATOR)
+        with job_connections(keeps=False):
+            result = function()
+        if inspect.isawaitable(result):
+            loop = node.loops.lasting()
+            if loop is None or not loop.is_running():
+                asyncio.run(_await_while_held(result, held))
+            else:
+                _run_on(loop, result, held, node)
+        elif inspect.isgenerator(result) or inspect.isasyncgen(result):
+            raise TypeError(GENERATOR)
 
 
 class _LastingTask(asyncio.Task[None]):

@@ -8,7 +8,6 @@ import re
 import time
 import zoneinfo
 from collections.abc import Callable
-from typing import Protocol
 
 from ..._base import checks, durations
 from ..._base.durations import Seconds
@@ -28,14 +27,6 @@ ALIASES = {
 }
 
 
-class Timetable(Protocol):
-    text: str
-
-    def after(self, moment: float) -> float:
-        """Return the first due time that is later than `moment`."""
-        ...
-
-
 class Interval:
     """A timetable that is due at each multiple of `interval` since 1970, plus `offset`."""
 
@@ -47,6 +38,7 @@ class Interval:
         self.text = f"every {_span(self._interval)}" + (f" + {_span(self._offset)}" if self._offset else "")
 
     def after(self, moment: float) -> float:
+        """Return the first due time that is later than `moment`."""
         count = (moment - self._offset) // self._interval
         while (due := count * self._interval + self._offset) <= moment:
             count += 1
@@ -94,6 +86,9 @@ class Cron:
         # During a repeated hour, the first result may lie in that hour's first pass.
         times = self._times(self._expression, datetime.datetime.fromtimestamp(math.floor(moment), self._zone))
         return next((due.timestamp() for due in times if due.timestamp() > moment), math.inf)
+
+
+Timetable = Interval | Cron
 
 
 def latest(after: Callable[[float], float], first: float, now: float) -> float:

@@ -65,7 +65,7 @@ class Schedule:
         self._node, self._plan = node, plan
         self._runs = Runs(leases.keeper(plan.best_effort, FOR_SCHEDULE), plan.name, time.time)
         self._started = self._since = time.time()       # runs are expected since then
-        self._is_loaded = self._is_running = self._is_stopped = self._has_warned = False
+        self._is_loaded = self.is_running = self._is_stopped = self._has_warned = False
         self._hold: Hold | None = None
         self._awaited: ScheduleRun | None = None        # the present run, unless it has been cut
         self._wakeup, self.has_ended = Wakeup(), Wakeup()
@@ -84,10 +84,6 @@ class Schedule:
             self._hold.give_up()
 
     @property
-    def is_running(self) -> bool:
-        return self._is_running
-
-    @property
     def is_awaited(self) -> bool:
         """Has it a run that is worth waiting for?"""
         return self._awaited is not None and self.thread is not threading.current_thread()
@@ -103,7 +99,7 @@ class Schedule:
         last = self._runs.last()
         return {
             "name": self._plan.name, "when": self._plan.when, "last": last and last._asdict(),
-            "settled": self._runs.settled(), "next": self._pending(), "running": self._is_running,
+            "settled": self._runs.settled(), "next": self._pending(), "running": self.is_running,
             "guest": self._node.is_guest, "ttl": self._node.settings["lease_ttl"],
         }  # fmt: skip
 
@@ -221,7 +217,7 @@ class Schedule:
         if unfinished := self._runs.unfinished():
             self._log_cut(unfinished, "its worker was killed, or lost the lease")
         run, began = ScheduleRun(slot, "running", time.time(), worker=self._node.native.address()), time.monotonic()
-        self._is_running, self._awaited = True, run
+        self.is_running, self._awaited = True, run
         self._runs.hear(str(slot))
         self._runs.tell(run)
         try:
@@ -235,7 +231,7 @@ class Schedule:
             if held.is_valid or not isinstance(error, LeaseLost):       # else the end of the hold says it
                 log.exception("%s() failed. It runs again when it is due", self._plan.name)
         self._runs.tell(run._replace(seconds=time.monotonic() - began))
-        self._is_running, self._awaited = False, None
+        self.is_running, self._awaited = False, None
 
     def _log_cut(self, run: ScheduleRun, reason: str) -> None:
         log.warning("%s() was cut in its run for %s: %s", self._plan.name, utc(run.slot), reason)
