@@ -22,7 +22,7 @@ def test_an_unknown_user_is_not_the_own():
         pass
     end = frames.Framed()
     end.connection_made(SimpleNamespace(get_extra_info=lambda name: closed))
-    assert not end.is_own_user()
+    assert not end.is_trusted(None)
 
 
 def test_an_infinite_limit_of_descriptors_is_not_insisted_on(monkeypatch):

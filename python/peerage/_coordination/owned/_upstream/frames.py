@@ -82,14 +82,9 @@ class Framed(asyncio.Protocol):
     def other_uid(self) -> int | None:
         return peer_uid(self.transport.get_extra_info("socket"))
 
-    def is_own_user(self) -> bool:
-        return self.other_uid == os.geteuid()
-
     def is_trusted(self, named_uid: int | None) -> bool:
         """Return whether the other end runs as the named user, or, if none is named, as this process's user."""
-        if named_uid is None:
-            return self.is_own_user()
-        return self.other_uid == named_uid
+        return self.other_uid == (os.geteuid() if named_uid is None else named_uid)
 
     def data_received(self, data: bytes) -> None:
         self._received += data
