@@ -259,7 +259,7 @@ class Subscription:
         while work is not None:
             try:
                 if start_check():
-                    work = _after_a_turn(work)
+                    work = after_a_turn(work)
                 await work
             except Exception as error:
                 self._log_once(error)
@@ -333,9 +333,6 @@ class Subscription:
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)
 
-    def __aiter__(self) -> Subscription:
-        return self._check_iteration()
-
     async def __anext__(self) -> Any:
         if self._subscribed is None:
             await self
@@ -347,7 +344,11 @@ class Subscription:
         return self._read(item)
 
     def __iter__(self) -> Subscription:
-        return self._check_iteration()
+        if self._callback is not None:
+            raise TypeError("this subscription has a callback: subscribe without one to iterate")
+        return self
+
+    __aiter__ = __iter__
 
     def __next__(self) -> Any:
         if self._subscribed is None:
@@ -364,11 +365,6 @@ class Subscription:
         wait(self._inbox)
         self._inbox.run()
 
-    def _check_iteration(self) -> Subscription:
-        if self._callback is not None:
-            raise TypeError("this subscription has a callback: subscribe without one to iterate")
-        return self
-
     def _read(self, item: Item) -> Any:
         kind, argument = item
         if kind == "message":
@@ -378,10 +374,10 @@ class Subscription:
         raise LostError(REASONS[argument])
 
 
-async def _after_a_turn(work: Awaitable[Any]) -> None:
+async def after_a_turn(work: Awaitable[Any]) -> None:
     try:
         await asyncio.sleep(0)
-    except asyncio.CancelledError:
+    except BaseException:
         if inspect.iscoroutine(work):
             work.close()
         raise

@@ -107,11 +107,8 @@ class Counter:
         return (self._window_ms - _native.wall_ms() % self._window_ms) / 1000
 
     def _amount(self, key: str | bytes, n: int, limit: int | None) -> Amount:
-        return self._name, _key(key), self._window_ms, _whole("n", n), limit
-
-
-def _key(key: str | bytes) -> bytes:
-    return checks.bounded("a counter's key", key, KEY_BYTES_MAX)
+        encoded = checks.bounded("a counter's key", key, KEY_BYTES_MAX)
+        return self._name, encoded, self._window_ms, _whole("n", n), limit
 
 
 def _whole(what: str, value: int) -> int:

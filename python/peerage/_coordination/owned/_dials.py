@@ -14,7 +14,7 @@ from typing import TypeVar
 from ..._native import UnreachableError
 
 DIALS_MAX = 16  # the most connection attempts at the same time
-STEPS = 10  # a Deadline counts its time in this many steps
+STEPS = 10  # `expire_after` counts its time in this many steps
 ATTEMPTS = 3  # tries for one connection, because those of other workers may evict ours
 
 T = TypeVar("T")
@@ -51,20 +51,9 @@ class Dials:
         raise UnreachableError("the other worker does not answer")
 
 
-class Deadline:
-    """Calls a function after some seconds. It counts in steps, so a long turn of this event loop is not held against
-    the other worker."""
-
-    def __init__(self, seconds: float, expire: Callable[[], None]) -> None:
-        self._seconds = seconds
-        self._expire = expire
-        self._step(STEPS)
-
-    def _step(self, left: int) -> None:
-        if left:
-            self._timer = asyncio.get_running_loop().call_later(self._seconds / STEPS, self._step, left - 1)
-        else:
-            self._expire()
-
-    def cancel(self) -> None:
-        self._timer.cancel()
+async def expire_after(seconds: float, expire: Callable[[], None]) -> None:
+    """Call a function after some seconds. They are counted in steps, so a long turn of this event loop is not held
+    against the other worker."""
+    for _ in range(STEPS):
+        await asyncio.sleep(seconds / STEPS)
+    expire()

@@ -11,26 +11,21 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable
-from typing import Any, Protocol
+from typing import Any
 
 from ..._adapters.lifespan import Message, Send
-from .work import LEAVE_S
-
-
-class Cause(Protocol):
-    """The work of an owned name, or the server. When it ends, it calls the functions in `at_end` to end its streams."""
-
-    is_ending: bool
-    at_end: set[Callable[[], Any]]
+from ..._node.processes._shutdown import Shutdown
+from .work import LEAVE_S, Work
 
 
 class EventStream:
     """Forwards the response to a GET, and ends it early if it is an event stream and one of the `causes` ends.
 
-    `stop` tells the application that its stream has ended.
+    A cause is the work of an owned name, or the server. When it ends, it calls the functions in its `at_end`. `stop`
+    tells the application that its stream has ended.
     """
 
-    def __init__(self, send: Send, stop: Callable[[], Any], *causes: Cause) -> None:
+    def __init__(self, send: Send, stop: Callable[[], Any], *causes: Work | Shutdown) -> None:
         self._send = send
         self._stop = stop
         self._causes = causes

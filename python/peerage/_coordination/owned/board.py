@@ -38,7 +38,7 @@ class Board:
     def end(self) -> None:
         self._news.close()
         for name in list(self._numbers):
-            self._remove(name)
+            self.free(name)
 
     def _read(self) -> None:
         self._taken = {name for name, holders in self._native.present(self._names) if holders}
@@ -58,13 +58,10 @@ class Board:
 
     def leave(self) -> None:
         """It can't, so the others don't wait for it."""
-        self._remove("")
+        self.free("")
 
     def take(self, name: str, epoch: int, address: str) -> None:
         self._numbers[name] = self._native.here(0, self._names, name, (epoch, address), None)
-
-    def free(self, name: str) -> None:
-        self._remove(name)
 
     def announce_upstream(self, name: str, key: str, epoch: int) -> None:
         """Say that the name has this connection here, until the name is freed."""
@@ -72,7 +69,7 @@ class Board:
         if key not in numbers:
             numbers[key] = self._native.here(0, self._upstreams, name, (key, epoch), None)
 
-    def _remove(self, name: str) -> None:
+    def free(self, name: str) -> None:
         for upstream in self._upstream_numbers.pop(name, {}).values():
             self._native.gone(upstream)
         number = self._numbers.pop(name, None)

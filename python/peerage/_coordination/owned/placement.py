@@ -27,7 +27,7 @@ from ..._adapters.django.connections import job_connections, start_check
 from ._loop_watch import LoopWatch
 from .board import Board
 from .shares import TURN_S, Shares
-from .work import Work, run_apart
+from .work import Work, result_of
 
 log = logging.getLogger("peerage")
 
@@ -113,7 +113,7 @@ class Placement:
         while True:
             start_check()           # also for each `run` that goes on after a failed query
             try:
-                self._names, complaints = _checked(await run_apart(_ask(self._source)))
+                self._names, complaints = _checked(await result_of(asyncio.create_task(_ask(self._source))))
                 self._has_names = True
                 self._change.set()
                 for complaint in complaints - logged:
@@ -139,16 +139,12 @@ class Placement:
 
     def _leave(self) -> None:
         self._asks_from, self._enters_in = math.inf, RETURN_S
-        self._stop_asking(self._asked())
+        self._drop(*self._asked())
         self.board.leave()
 
     def _asked(self) -> list[str]:
         """Names that this worker wants and does not have."""
         return [name for name in self._claims if name and name not in self.works]
-
-    def _stop_asking(self, names: Iterable[str]) -> None:
-        for name in names:
-            self._drop(name)
 
     def _claim(self, name: str) -> None:
         lease = f"{self._title}: {name}" if name else f"{self._title} at {self._address or secrets.token_hex(4)}"
@@ -184,10 +180,11 @@ class Placement:
                 self.loop.call_later(AGAIN_S[claim.state], self._claim, "")
         self._drop(name)
 
-    def _drop(self, name: str) -> None:
-        claim = self._claims.pop(name, None)
-        if claim is not None:
-            self.keeper.end(claim)
+    def _drop(self, *names: str) -> None:
+        """Stop asking for the leases of these names, or release them."""
+        for name in names:
+            if claim := self._claims.pop(name, None):
+                self.keeper.end(claim)
 
     # -- sharing with the other workers ---------------------------------------------------------------
 
@@ -197,7 +194,7 @@ class Placement:
         guests = {member.address for member in self._node.native.members() if member.guest}
         workers = {address: since_ms for address, since_ms in workers.items() if address not in guests} or workers
         if self._address not in workers:        # a guest has names only while no worker can take them
-            self._stop_asking(self._asked())
+            self._drop(*self._asked())
             for name in list(self.works):
                 self._stop(name, MOVE_S)
             return
@@ -210,7 +207,7 @@ class Placement:
         for name in self._shares.wanted(self.loop.time(), self._names, taken, workers):
             if name not in self._claims:
                 self._claim(name)
-        self._stop_asking([name for name in self._asked() if name in taken or name not in self._names])
+        self._drop(*[name for name in self._asked() if name in taken or name not in self._names])
 
     def _give_up(self, workers: Mapping[str, int]) -> None:
         """End the work of names that the application has dropped, and of those that another worker should have."""
@@ -240,7 +237,7 @@ class Placement:
     async def _end(self) -> None:
         """Free each name as soon as its work has ended."""
         self.board.leave()
-        self._stop_asking([*self._asked(), ""])
+        self._drop(*self._asked(), "")
         stops = [self._stop(name, self._patience) for name in self.works]
         if stops:
             await asyncio.wait(stops)
@@ -249,8 +246,7 @@ class Placement:
 
     def abandon(self) -> None:
         """The event loop was closed, perhaps before `_end`: free what this worker still has."""
-        for name in list(self._claims):
-            self._drop(name)
+        self._drop(*self._claims)
         self._refreshes.close()
         self.board.end()
 

@@ -18,7 +18,7 @@ from ... import _native
 from ..._native import Error, UnreachableError
 from ..bus import Subscription
 from ..._node.node import Node
-from ._dials import Deadline, Dials
+from ._dials import Dials, expire_after
 
 RELAYS = b"\0relays"        # as include/peerage.h says
 TOGETHER_BYTES = 1 << 16    # messages that leave in one write
@@ -289,7 +289,7 @@ class Relays:
 
     async def _dial(self, address: str, node_id: int) -> Connection:
         connection = Connection(self._node.native.open_relay(address, node_id))
-        timer = Deadline(DIAL_S, connection.close)
+        timer = asyncio.create_task(expire_after(DIAL_S, connection.close))
         try:
             await connection.begin()
         except BaseException:

@@ -10,6 +10,7 @@ import random
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
+from ..bus import after_a_turn
 from ..leases.lease import LeaseLost
 from ..._node.processes._closing import create_owned_task
 from ..._adapters.django.connections import acheck_connections, start_check
@@ -41,21 +42,11 @@ async def ends_cancelled(task: asyncio.Task[Any]) -> bool:
     return task.cancelled()
 
 
-async def run_apart(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Run it in a task of its own. If something that it waits for is cancelled, it has failed, and the caller goes on."""
-    return await result_of(asyncio.create_task(coroutine))
-
-
 async def result_of(task: asyncio.Task[T]) -> T:
+    """Await a task. If something that it waits for is cancelled, it has failed, and the caller goes on."""
     if await ends_cancelled(task):
         raise RuntimeError("something that it waited for was cancelled")
     return task.result()
-
-
-async def after_a_turn(coroutine: Coroutine[Any, Any, T]) -> T:
-    with contextlib.closing(coroutine):
-        await asyncio.sleep(0)
-        return await coroutine
 
 
 class Phase(enum.Enum):
