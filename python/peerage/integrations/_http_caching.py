@@ -9,7 +9,6 @@ from __future__ import annotations
 import hashlib
 import re
 import time
-from collections.abc import Iterable
 
 from .. import _native
 from .._adapters.http.headers import Headers, names_in, value_of
@@ -20,22 +19,6 @@ BODY_BYTES_MAX = 8_000_000  # a body is buffered, and stored from the event loop
 # Browsers keep the stored value of the headers with these prefixes, whatever a 304 says.
 FIXED_HEADERS = b"content-", b"x-content-", b"x-frame-options", b"x-xss-protection"
 _NONCE = re.compile(rb"""<(?:script|style|link)\b[^<>]*\snonce=["']?[\w+/-]""", re.IGNORECASE)
-
-
-def headers_of(start: Message) -> Headers:
-    return [(bytes(name).lower(), bytes(value)) for name, value in start.get("headers", ())]
-
-
-def selected(headers: Headers, names: Iterable[bytes]) -> Headers:
-    """Return the values that a request has for these headers. An absent one gets NUL, unlike an empty one (4.1)."""
-    given = dict(headers)
-    if len(given) < len(headers):
-        given = {name: value_of(headers, name) for name in given}
-    return [(name, given.get(name, b"\0")) for name in names]
-
-
-def shared_max_age(cache_control: bytes) -> int:
-    return directives([(b"cache-control", cache_control)]).get(b"s-maxage") or 0
 
 
 def initial_age(headers: Headers) -> int:
@@ -59,9 +42,9 @@ def is_for_one_visitor(headers: Headers, body: bytes = b"") -> bool:
 def lifetime(start: Message) -> tuple[int, int] | None:
     """Return for how many seconds a response is fresh, and for how many more it may be served stale.
 
-    Return None if the response may not be stored.
+    Return None if the response may not be stored. Its headers must have their names in lower case.
     """
-    headers = headers_of(start)
+    headers = start["headers"]
     length = content_length(headers)
     # Middleware that compresses a page in chunks removes its Content-Length.
     is_stream = length is None and not value_of(headers, b"content-encoding")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from fnmatch import translate
+from typing import AnyStr
 from urllib.parse import unquote_plus
 
 from .._base import checks
@@ -23,9 +24,8 @@ class IgnoredQuery:
                 )
         self.matches = re.compile("|".join(map(translate, self.patterns)) or "(?!)").match
 
-    def removed_from(self, query: str) -> str:
+    def removed_from(self, query: AnyStr) -> AnyStr:
         """Return the query without the ignored parameters. The others keep their order and their spelling."""
+        if not isinstance(query, str):
+            return self.removed_from(query.decode(errors="surrogateescape")).encode(errors="surrogateescape")
         return "&".join([pair for pair in query.split("&") if not self.matches(unquote_plus(pair.partition("=")[0]))])
-
-    def removed_from_bytes(self, query: bytes) -> bytes:
-        return self.removed_from(query.decode(errors="surrogateescape")).encode(errors="surrogateescape")

@@ -9,15 +9,14 @@ an absent one, so its page varies on which headers a request has. The client's a
 from __future__ import annotations
 
 import asyncio
-import functools
-from collections.abc import Iterable, Iterator, Mapping
-from contextvars import ContextVar, Token
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from contextvars import ContextVar
 from fnmatch import fnmatchcase
 from typing import Any
 
-from .._adapters.http.headers import Headers, names_in
+from .._adapters.http.headers import Headers, names_in, value_of
 from .._base.greenlets import restore
-from ._http_caching import selected
+from .asgi import Application, Message, Receive, Scope, Send
 
 # These headers are read for logs and traces. They differ for each request, and change no page.
 TRACING = (
@@ -99,40 +98,33 @@ class _Client(tuple[Any, ...]):
         return super().__getitem__(at)
 
 
-class _Within:
-    """A context manager that sets, for its block, the ids of the `_Reads` whose application is running."""
-
-    __slots__ = ("_reads", "_token")
-    _token: Token[tuple[int, ...]]
-
-    def __init__(self, reads: tuple[int, ...]) -> None:
-        self._reads = reads[-NESTED_MAX:]
-
-    def __enter__(self) -> None:
-        self._token = _inside.set(self._reads)
-
-    def __exit__(self, *_: object) -> None:
-        restore(self._token)
+async def _within(reads: tuple[int, ...], function: Callable[..., Awaitable[None]], *arguments: Any) -> None:
+    """Await a call, during which `reads` are the ids of the `_Reads` whose application is running."""
+    token = _inside.set(reads[-NESTED_MAX:])
+    try:
+        await function(*arguments)
+    finally:
+        restore(token)
 
 
 def values_for(scope: Mapping[str, Any], names: list[bytes], ignored: Iterable[str]) -> Headers:
-    """Return the values that a request has for these headers, which may include CLIENT and ALL_NAMES."""
+    """Return the values that a request has for these headers, which may include CLIENT and ALL_NAMES.
+
+    An absent header gets NUL, unlike an empty one (RFC 9111, 4.1)."""
     headers = scope["headers"]
     if (CLIENT in names or ALL_NAMES in names) and (client := scope.get("client")):
         headers = [*headers, (CLIENT, str(client[0]).encode())]
     if ALL_NAMES in names:
         present = sorted({name for name, _ in headers if not _is_among(name, ignored)})
         headers = [*headers, (ALL_NAMES, b",".join(present))]
-    return selected(headers, names)
+    given = dict(headers)
+    if len(given) < len(headers):
+        given = {name: value_of(headers, name) for name in given}
+    return [(name, given.get(name, b"\0")) for name in names]
 
 
 def _is_among(name: bytes, patterns: Iterable[str]) -> bool:
     return any(fnmatchcase(name.decode("latin-1"), pattern) for pattern in patterns)
-
-
-@functools.lru_cache(maxsize=64)
-def _ignores_client(patterns: tuple[str, ...]) -> bool:
-    return _is_among(CLIENT, patterns)
 
 
 class ReadHeaders:
@@ -145,14 +137,14 @@ class ReadHeaders:
         self._ignored = ignored
         self._names = _Reads()
 
-    def in_application(self) -> _Within:
-        """Return a context manager for a block that runs the application, whose reads count."""
-        return _Within((*_inside.get(), id(self._names)))
+    def in_application(self, app: Application, scope: Scope, receive: Receive, send: Send) -> Awaitable[None]:
+        """Run the application, whose reads count."""
+        return _within((*_inside.get(), id(self._names)), app, scope, receive, send)
 
-    def in_server(self) -> _Within:
-        """Return a context manager for a block that sends a part of the response, whose reads do not count."""
+    def in_server(self, send: Send, message: Message) -> Awaitable[None]:
+        """Send a part of the response to the server, whose reads do not count."""
         self._names.has_begun = True
-        return _Within(tuple(reads for reads in _inside.get() if reads != id(self._names)))
+        return _within(tuple(reads for reads in _inside.get() if reads != id(self._names)), send, message)
 
     def watched(self, headers: Headers, without: set[bytes]) -> Headers:
         """Return the headers for the application, with names and values that record reads."""
@@ -169,10 +161,7 @@ class ReadHeaders:
 
     def watch_client(self, client: Iterable[Any]) -> tuple[Any, ...]:
         watched = _Client(client)
-        if _ignores_client(self._ignored):
-            watched.read = set()
-        else:
-            watched.read = self._names
+        watched.read = self._names
         return watched
 
     def with_vary(self, headers: Headers) -> Headers:
@@ -186,4 +175,7 @@ class ReadHeaders:
 
     def varied(self, scope: Mapping[str, Any], names: Iterable[bytes]) -> Headers:
         """Return a request's values for these headers, and for CLIENT and ALL_NAMES if those were read."""
-        return values_for(scope, sorted({*names, *self._names & {ALL_NAMES, CLIENT}}), self._ignored)
+        pseudo_headers = self._names & {ALL_NAMES, CLIENT}
+        if CLIENT in pseudo_headers and _is_among(CLIENT, self._ignored):
+            pseudo_headers.remove(CLIENT)
+        return values_for(scope, sorted({*names, *pseudo_headers}), self._ignored)

@@ -39,21 +39,22 @@ class PathNotes:
     """Reads and writes the notes of one cache."""
 
     def __init__(self, cache: Cache) -> None:
-        self._cache = cache
+        self.cache = cache
+        self.tag_prefix = _integration_api.tags_from(cache, "/")  # the full tag of each path begins with it
         self._starts = (
             _integration_api.note_key(cache, b"rendered\n", copies=False),
             _integration_api.note_key(cache, b"stored\n"),
         )
 
     def _stored(self, scope: Scope) -> Key:
-        return _integration_api.note_key(self._cache, b"stored\n" + path_of(scope).encode(errors="surrogatepass"))
+        return _integration_api.note_key(self.cache, b"stored\n" + path_of(scope).encode(errors="surrogatepass"))
 
     def _rendered(self, scope: Scope) -> Key:
         path = path_of(scope).encode(errors="surrogatepass")
-        return _integration_api.note_key(self._cache, b"rendered\n" + path, copies=False)
+        return _integration_api.note_key(self.cache, b"rendered\n" + path, copies=False)
 
     def _known(self, scope: Scope) -> Key:
-        return key_of(self._cache, {**scope, "query_string": b""}, [(b":known", b"")])
+        return key_of(self.cache, {**scope, "query_string": b""}, [(b":known", b"")])
 
     # -- for reads -------------------------------------------------------------------------------
 
@@ -61,18 +62,18 @@ class PathNotes:
         """Take the path's token before a page is rendered, and return it. Returns None if the request needs none."""
         if not scope["query_string"]:
             return None
-        stored = await _integration_api.apeek(self._cache, self._stored(scope), RESULT)
+        stored = await _integration_api.apeek(self.cache, self._stored(scope), RESULT)
         if stored is not MISS and stored.ttl_ms > RENDER_S * 1000:
             return None
         new = Loaded(secrets.token_hex(8), ttl=RENDER_S)
-        token: str = (await _integration_api.anote(self._cache, self._rendered(scope), new)).value
+        token: str = (await _integration_api.anote(self.cache, self._rendered(scope), new)).value
         return token
 
     async def was_written(self, scope: Scope, token: str | None) -> bool:
         """Return whether a write has come to the path since the token was taken. Call `note_stored` first."""
         if token is None:
             return False
-        now = await _integration_api.apeek(self._cache, self._rendered(scope), RESULT)
+        now = await _integration_api.apeek(self.cache, self._rendered(scope), RESULT)
         return now is MISS or now.value != token
 
     async def note_stored(self, scope: Scope, seconds: float) -> None:
@@ -81,7 +82,7 @@ class PathNotes:
     def is_stored_here(self, scope: Scope) -> bool:
         """Return whether this worker has the note `stored`. Each hit asks, so that a full cache keeps the note
         as long as the response."""
-        return _integration_api.local_hit(self._cache, self._stored(scope)) is not MISS
+        return _integration_api.local_hit(self.cache, self._stored(scope)) is not MISS
 
     async def note_known(self, scope: Scope, seconds: float) -> None:
         await self._keep(self._known(scope), seconds, ())
@@ -89,16 +90,16 @@ class PathNotes:
     async def is_known(self, scope: Scope) -> bool:
         key = self._known(scope)
         return (
-            _integration_api.local_hit(self._cache, key) is not MISS
-            or await _integration_api.apeek(self._cache, key, RESULT) is not MISS
+            _integration_api.local_hit(self.cache, key) is not MISS
+            or await _integration_api.apeek(self.cache, key, RESULT) is not MISS
         )
 
     async def _keep(self, key: Key, seconds: float, tags: tuple[str, ...]) -> None:
         """Make the note last for at least `seconds`. It gets twice that, so that the next response finds enough."""
         note = Loaded(True, ttl=2 * seconds, stale=0, tags=tags)
-        found = await _integration_api.anote(self._cache, key, note)
+        found = await _integration_api.anote(self.cache, key, note)
         if found.ttl_ms is not None and found.ttl_ms < seconds * 1000:
-            await _integration_api.anote(self._cache, key, note, FRESH)
+            await _integration_api.anote(self.cache, key, note, FRESH)
 
     # -- for writes ------------------------------------------------------------------------------
 
@@ -112,8 +113,8 @@ class PathNotes:
     async def note_write(self, scope: Scope, seconds: float) -> bool:
         """Delete the token, and return whether the path may have responses. It may if a lookup outlasts `seconds`."""
         try:
-            if await _integration_api.apeek_within(self._cache, token := self._rendered(scope), seconds):
-                await self._cache.adelete(token)
-            return await _integration_api.apeek_within(self._cache, self._stored(scope), seconds)
+            if await _integration_api.apeek_within(self.cache, token := self._rendered(scope), seconds):
+                await self.cache.adelete(token)
+            return await _integration_api.apeek_within(self.cache, self._stored(scope), seconds)
         except Error:
             return True

@@ -29,14 +29,11 @@ class Response(NamedTuple):
     varied: Headers
 
     @property
-    def is_whole(self) -> bool:
-        length = len(self.body)
-        return (b"content-length", b"%d" % length) in self.headers or content_length(self.headers) in (None, length)
-
-    @property
     def is_usable(self) -> bool:
         """Whether the body is complete and the status is storable. Earlier releases have stored other responses."""
-        return is_storable(self.status) and self.is_whole
+        length = len(self.body)
+        is_whole = (b"content-length", b"%d" % length) in self.headers or content_length(self.headers) in (None, length)
+        return is_whole and is_storable(self.status)
 
     def signpost(self) -> Response:
         """Return an entry that only says what the responses of its URL vary on."""

@@ -15,7 +15,6 @@ import contextlib
 from typing import Any
 
 from ..._cache import integration_api as _integration_api
-from ..._cache.cache import Cache
 from ..._native import STALE, Error, LoadTimeout
 from ..asgi import Application, Message, Receive, Scope, Send
 from .paths import PathNotes
@@ -27,29 +26,21 @@ NOTES_S = 1.0  # if the notes take longer, their owner may have failed
 _finishing: set[asyncio.Task[None]] = set()  # an event loop keeps no task alive
 
 
-class Writes:
-    """The state that all writes of one `ResponseCache` share."""
-
-    def __init__(self, cache: Cache, notes: PathNotes) -> None:
-        self.cache = cache
-        self.notes = notes
-        # Only paths are repeated: other tags may belong to values that the application has set after invalidating them.
-        self.of_paths = _integration_api.tags_from(cache, "/")
-
-
 class Write:
     """One request that writes. If it `is_ignored`, it deletes only what the application invalidates."""
 
     _deletes_path = False
 
-    def __init__(self, of: Writes, scope: Scope, send: Send, is_ignored: bool) -> None:
-        self._of = of
+    def __init__(self, notes: PathNotes, scope: Scope, send: Send, is_ignored: bool) -> None:
+        self._cache = notes.cache
+        self._notes = notes
         self._scope = scope
         self._send = send
         self._is_ignored = is_ignored
         self._asked = dict(scope)  # as it came: routers change it
         self._loop = asyncio.get_running_loop()
-        self._invalidated = _integration_api.Invalidations(of.cache, of.of_paths)
+        # Only paths are repeated: other tags may belong to values that the application has set after invalidating them.
+        self._invalidated = _integration_api.Invalidations(notes.cache, notes.tag_prefix)
 
     async def run(self, app: Application, receive: Receive) -> None:
         try:
@@ -77,28 +68,27 @@ class Write:
         if self._invalidated.has_any:
             with contextlib.suppress(Error):
                 for tag in [ALL_PAGES] if self._invalidated.has_cleared else self._invalidated.tags:
-                    await self._of.cache.ainvalidate_tag(tag)
+                    await self._cache.ainvalidate_tag(tag)
         await self._delete_path()
 
     async def _delete_path(self) -> None:
         """Delete the responses of the request's path, if the write has succeeded."""
         if not self._deletes_path:
             return
-        cache = self._of.cache
-        notes = self._of.notes
+        cache = self._cache
         asked = self._asked
         urls: tuple[dict[str, Any], ...]
         if asked["query_string"]:
             urls = {**asked, "query_string": b""}, asked
         else:
             urls = (asked,)
-        keys = notes.keys(asked)
+        keys = self._notes.keys(asked)
         for url in urls:
             keys.append(_integration_api.full_key(cache, raw_key(url, [])))
         if await _integration_api.are_absent(cache, keys, LOOKUP_S, self._loop):  # most paths have no responses
             return
         with contextlib.suppress(Error):
-            if await notes.note_write(asked, NOTES_S) or await self._has_unnoted(urls):
+            if await self._notes.note_write(asked, NOTES_S) or await self._has_unnoted(urls):
                 with self._invalidated.paused():
                     await cache.ainvalidate_tag(path_of(asked))
 
@@ -107,7 +97,7 @@ class Write:
 
         Workers before 0.5.0 leave no notes, and neither does a first rendering without a query. That may have read
         the old data, so it is kept from being stored."""
-        cache = self._of.cache
+        cache = self._cache
         for url in urls:
             key = key_of(cache, url, [])
             try:

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from django.utils.cache import get_conditional_response, get_max_age, patch_response_headers
 from django.utils.http import http_date, parse_http_date_safe
 
-from ..._http_caching import shared_max_age
+from ...._native import directives
 from .stored import attributes_of
 
 OF_BODY = {"content-type", "content-length", "content-encoding"}
@@ -68,4 +68,4 @@ def proxies_only_s(response: Any) -> int:
     """Return N if the response says `max-age=0, s-maxage=N`, which lets only shared caches keep it; else 0."""
     if get_max_age(response) != 0:
         return 0
-    return shared_max_age(response["Cache-Control"].encode())
+    return directives([(b"cache-control", response["Cache-Control"].encode())]).get(b"s-maxage") or 0

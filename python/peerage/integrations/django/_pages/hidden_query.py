@@ -50,12 +50,7 @@ def _hidden(request: Any, ignored: IgnoredQuery) -> Iterator[None]:
             if query:
                 replace(meta, name, f"{path}?{kept}" if (kept := ignored.removed_from(query)) else path)
         if query := scope.get("query_string"):  # Django's AsyncClient passes a str
-            remove: Callable[[Any], Any]
-            if isinstance(query, str):
-                remove = ignored.removed_from
-            else:
-                remove = ignored.removed_from_bytes
-            replace(scope, "query_string", remove(query))
+            replace(scope, "query_string", ignored.removed_from(query))
         if "GET" not in vars(plain):
             restore.callback(vars(plain).pop, "GET", None)  # Django parses it at the first look
         elif any(map(ignored.matches, plain.GET)):
