@@ -8,20 +8,21 @@ from django.utils.module_loading import import_string
 
 from ..._node.processes._state.places import keeps_set_values
 from ..._peers.default import get_peers
+from . import _subclasses
 
 PURE_CACHE = "django.contrib.sessions.backends.cache"
 WITH_DATABASE = "django.contrib.sessions.backends.cached_db"
 
 
-def _has_sessions(backend: type) -> bool:
-    """Is this the backend of the cache for sessions?"""
+def _has_sessions() -> bool:
+    """Is PeerageCache the backend of the cache for sessions?"""
     cache = settings.CACHES.get(settings.SESSION_CACHE_ALIAS)
-    return cache is not None and issubclass(import_string(cache["BACKEND"]), backend)
+    return cache is not None and issubclass(import_string(cache["BACKEND"]), _subclasses.own_backend)
 
 
-def warnings(backend: type) -> list[CheckMessage]:
-    """Warnings for Django to show if this backend alone keeps the sessions, and no journal protects them."""
-    if settings.SESSION_ENGINE != PURE_CACHE or not _has_sessions(backend):
+def warnings(app_configs: object = None, **said: object) -> list[CheckMessage]:
+    """Warnings for Django to show if PeerageCache alone keeps the sessions, and no journal protects them."""
+    if settings.SESSION_ENGINE != PURE_CACHE or not _has_sessions():
         return []
     node = get_peers()._node
     if not keeps_set_values(node.settings):
@@ -38,9 +39,9 @@ def warnings(backend: type) -> list[CheckMessage]:
         id="peerage.W001")]  # fmt: skip
 
 
-def deployment_warnings(backend: type) -> list[CheckMessage]:
+def deployment_warnings(app_configs: object, **said: object) -> list[CheckMessage]:
     """Warnings for `check --deploy`: with the peer layer off, each worker has a cache of its own."""
-    if settings.SESSION_ENGINE not in (PURE_CACHE, WITH_DATABASE) or not _has_sessions(backend) or get_peers().enabled:
+    if settings.SESSION_ENGINE not in (PURE_CACHE, WITH_DATABASE) or not _has_sessions() or get_peers().enabled:
         return []
     return [Warning(
         "The peer layer is off, so workers do not share their sessions: after a logout at one worker, the others may "
