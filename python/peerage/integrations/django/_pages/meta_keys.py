@@ -14,6 +14,8 @@ from ..._read_headers import TRACING
 
 CSRF_SECRET = "CSRF_COOKIE"
 CSRF_FLAG = "CSRF_COOKIE_NEEDS_UPDATE"  # set whenever a token is made
+# Without these, a view with Django's @condition answers with the whole page.
+CONDITIONS = ("HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH", "HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE")
 # These follow from the URL, are the same for all requests that ask the cache, or are hidden from the view.
 NEVER_INPUTS = frozenset(
     {
@@ -25,10 +27,7 @@ NEVER_INPUTS = frozenset(
         "QUERY_STRING",
         "CONTENT_LENGTH",
         CSRF_FLAG,
-        "HTTP_IF_MATCH",
-        "HTTP_IF_NONE_MATCH",
-        "HTTP_IF_MODIFIED_SINCE",
-        "HTTP_IF_UNMODIFIED_SINCE",
+        *CONDITIONS,
         "HTTP_IF_RANGE",
         "wsgi.version",
         "wsgi.url_scheme",
@@ -56,11 +55,6 @@ OF_SERVERS = (
     "HTTP_IF_",
     "UNIQUE_ID",
 )
-
-
-def counts_by_name(key: str) -> bool:
-    """Return whether a key is an input of a view that asks for it."""
-    return key not in NEVER_INPUTS and key not in REQUEST_IDS
 
 
 def counts_in_listing(key: str, is_client: bool) -> bool:

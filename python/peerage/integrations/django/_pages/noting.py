@@ -5,15 +5,16 @@ from __future__ import annotations
 import contextlib
 import functools
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from types import FrameType
 from typing import Any
 
 from django.http.request import HttpHeaders
+from django.template.base import Node
 from django.utils.functional import LazyObject, SimpleLazyObject, empty
 
 from ...._adapters.application import is_of_application
 from .meta_keys import CSRF_SECRET
-from .templates import rendering_template
 
 ALL = "*"  # recorded when a view lists all names, because its page may then depend on any, even an absent one
 
@@ -58,11 +59,8 @@ def _reading_one(method: Any) -> Any:
 class WatchedDict(dict[str, Any]):
     """A dict that reports reads: each method whose result depends on the contents calls `_note` or `_note_all`."""
 
-    def _note(self, name: Any) -> None:
-        raise NotImplementedError
-
-    def _note_all(self) -> None:
-        raise NotImplementedError
+    _note: Callable[[Any], None]
+    _note_all: Callable[[], None]
 
     __getitem__, __contains__, __delitem__, get, pop, setdefault = map(
         _reading_one, (dict.__getitem__, dict.__contains__, dict.__delitem__, dict.get, dict.pop, dict.setdefault)
@@ -88,7 +86,7 @@ class WatchedDict(dict[str, Any]):
 class Meta(WatchedDict):
     """Replaces `request.META` or the ASGI scope, and adds each key that is read to the set `read`."""
 
-    csrf_template = ""  # the first template that has asked for a CSRF token
+    csrf_place = ""  # names the first template that has asked for a CSRF token
     # This says whether the view has listed META itself. `ALL in read` can't tell that, because a listing of
     # `request.headers` records ALL too, although it reads only the headers.
     is_listed = False
@@ -100,8 +98,8 @@ class Meta(WatchedDict):
     def _note(self, name: Any) -> None:
         self._read.add(str(name))
         self.is_listed |= name == ALL
-        if name == CSRF_SECRET and not self.csrf_template:  # Django's `get_token` looks this key up first
-            self.csrf_template = rendering_template()
+        if name == CSRF_SECRET and not self.csrf_place:  # Django's `get_token` looks this key up first
+            self.csrf_place = _in_template()
 
     def _note_all(self) -> None:
         self._note(ALL)
@@ -109,6 +107,28 @@ class Meta(WatchedDict):
     def __bool__(self) -> bool:
         """Test for emptiness without recording a read, because no request has an empty META."""
         return dict.__len__(self) > 0
+
+
+def _in_template() -> str:
+    """Name the innermost template on the caller's stack for the log, as " in the template cart.html, line 7", or ""."""
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None:
+        name, line = _place_in_template(frame)
+        if name:
+            return f" in the template {name}, line {line}" if line else f" in the template {name}"
+        frame = frame.f_back
+    return ""
+
+
+def _place_in_template(frame: FrameType) -> tuple[str | None, int | None]:
+    """Return the template of Django or Jinja that a frame renders, and the line. One made of a string has no name."""
+    if frame.f_code is Node.render_annotated.__code__:
+        node = frame.f_locals.get("self")
+        name = getattr(getattr(node, "origin", None), "template_name", None)
+        return name and str(name), getattr(getattr(node, "token", None), "lineno", None)
+    if template := frame.f_globals.get("__jinja_template__"):
+        return template.name, template.get_corresponding_lineno(frame.f_lineno)
+    return None, None
 
 
 class Headers(HttpHeaders):

@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import Any
 
 from asgiref.sync import iscoroutinefunction
+from django.conf import settings
 from django.utils.cache import get_max_age, has_vary_header
+from django.utils.module_loading import import_string
 
 from ...._cache import integration_api as _integration_api
 from ...._native import Error, encode
@@ -24,7 +26,7 @@ from .freshness import proxies_only_s
 from .input_names import CONTEXT, OF_CLASS, VISITOR, InputKind, parse_name
 from .inputs import PageInputs, without_address
 from .meta_keys import CSRF_SECRET
-from .reports import CACHE_DATA, DECLARE, SPLIT, Obstacle, named
+from .reports import CACHE_DATA, DECLARE, SPLIT, WRITE_LESS, Obstacle, named
 from .shown import Shown, has_body
 from .stored import attributes_of
 from .tokens import IDENTITY, is_behind_checks, is_client
@@ -35,8 +37,9 @@ READS_VISITOR = "the view reads the user or the session"
 READS_CLIENT = Obstacle("the view reads who the client is", CACHE_DATA)
 VARIES_ON_CLIENT = Obstacle("the response's Vary names the header with the credentials", CACHE_DATA)
 READ_BEFORE = Obstacle("the authentication or middleware reads the user's session before the view", DECLARE)
-WRITE_LESS = "Let it write only when there is something to keep"
 CALLS_AUSER = Obstacle("a sync view calls request.auser(), which only an async one can check", "Read request.user")
+# The clauses of a log line that say why an input has no digest.
+LACKS: dict[str | None, str] = {OPAQUE: "which has no __cache_key__()", UNREAD: "which is lazy or can't be read"}
 # The attributes of a request that lead to its visitor.
 TO_VISITOR = {f"{kind} {name}" for kind in ("request", "api") for name in ("user", "auser", "session")}
 TO_NONCE = {"request csp_nonce", "api csp_nonce"}
@@ -50,6 +53,7 @@ class Inspection:
     """
 
     _shown: Shown  # set by `note_reads`
+    _is_public: bool  # set by `note_reads`
 
     def __init__(
         self,
@@ -84,7 +88,9 @@ class Inspection:
             *self._watch.missed_cookies(),
         ]
         self._inputs.report_to_outer(self.names_read)
-        if self._says_public(response):
+        # `public` allows inputs that have no key. That never holds for API clients: such an input may hold the user.
+        self._is_public = not self._declared.is_client and "public" in response.get("Cache-Control", "").lower()
+        if self._is_public:
             self.names_read = without_address(self.names_read)
 
     def obstacles(self, response: Any) -> list[Obstacle]:
@@ -100,31 +106,24 @@ class Inspection:
             *_of_response(response),
             *self._of_csrf_secret(names),
             *self._watch.personal_parts(
-                response, self._shown, self._inputs.csrf_template, self._inputs.has_read(TO_NONCE)
+                response, self._shown, self._inputs.csrf_place, self._inputs.has_read(TO_NONCE)
             ),
         ]
         read = self._inputs.values(self.names_read)
-        if self._says_public(response):
+        if self._is_public:
             names += _classes_of_keyless(read)
-        found += self._drop_keyless(read, (UNREAD,) if self._says_public(response) else (UNREAD, OPAQUE))
-        if self._declared.vary is None and not self._says_public(response):
+        found += self._drop_keyless(read, (UNREAD,) if self._is_public else (UNREAD, OPAQUE))
+        if self._declared.vary is None and not self._is_public:
             found += [
-                Obstacle(f"they depend on the thread-local or context variable {name!r}, {_lack(value)}", DECLARE)
+                Obstacle(f"they depend on the thread-local or context variable {name!r}, {LACKS[value]}", DECLARE)
                 for name, value in self._inputs.context
-                if value in (OPAQUE, UNREAD)
+                if value in LACKS
             ]
             names.append(CONTEXT)
         found += of_visitor
         if not found:
             self.varies = self._inputs.values(names) | read
         return found
-
-    def _says_public(self, response: Any) -> bool:
-        """Return whether the response is `public`, which allows inputs that have no key.
-
-        That never holds for API clients, because such an input may hold the user.
-        """
-        return not self._declared.is_client and "public" in response.get("Cache-Control", "").lower()
 
     # -- the visitor -----------------------------------------------------------------------------
 
@@ -149,12 +148,9 @@ class Inspection:
         if self._watch.wraps and self._watch.has_authenticated(response):
             return [self._of_authentication(has_looked)]
         if self._declared.is_anonymous:
-            obstacles = []
             if has_session(self._request):
-                obstacles.append(self._of_session_write())
-            if self._calls_auser():
-                obstacles.append(CALLS_AUSER)
-            return obstacles
+                return [self._of_session_write(), *self._of_auser()]
+            return self._of_auser()
         if not has_looked and not self._watch.has_middleware_looked:
             return []
         # REST framework asks for the user of every request. Anonymous visitors still share their pages.
@@ -177,10 +173,7 @@ class Inspection:
         if "cookie" in names or "meta HTTP_COOKIE" in self.names_read:
             names.append(f"meta {CSRF_SECRET}")
             return []
-        where = ""
-        if self._inputs.csrf_template:
-            where = f" in the template {self._inputs.csrf_template}"
-        return [Obstacle(f"the view reads the CSRF secret{where}", SPLIT)]
+        return [Obstacle(f"the view reads the CSRF secret{self._inputs.csrf_place}", SPLIT)]
 
     def _of_authentication(self, has_looked: bool) -> Obstacle:
         if not is_behind_checks(self._request):
@@ -205,10 +198,7 @@ class Inspection:
                 "Pass anonymous=True to share the page among visitors who have neither, or serve the personal part "
                 "by another request"
             )
-            obstacles = [Obstacle(READS_VISITOR, fix)]
-            if self._calls_auser():
-                obstacles.append(CALLS_AUSER)
-            return obstacles
+            return [Obstacle(READS_VISITOR, fix), *self._of_auser()]
         if self._watch.had_written:
             own = Obstacle(
                 f"{READS_VISITOR}, and middleware has written to the session",
@@ -239,8 +229,8 @@ class Inspection:
             other = ". Or pass anonymous=True to share them among visitors who have neither"
         return [Obstacle("middleware reads the user or the session", DECLARE + other)]
 
-    def _calls_auser(self) -> bool:
-        return self._watch.has_called_auser and not iscoroutinefunction(self._view)
+    def _of_auser(self) -> list[Obstacle]:
+        return [CALLS_AUSER] if self._watch.has_called_auser and not iscoroutinefunction(self._view) else []
 
     # -- inputs without a key --------------------------------------------------------------------
 
@@ -255,14 +245,7 @@ class Inspection:
             return []
         attributes = list(dict.fromkeys(parse_name(name).attribute for name in names))
         fix = f"Let cache_page(vary=...) return what counts of it, or pass ignore={attributes!r} if nothing does"
-        return [Obstacle(f"they depend on {named([name])}, {_lack(lacking[name])}", fix) for name in names]
-
-
-def _lack(value: str | None) -> str:
-    """Return the clause of a log line that says why an input has no digest."""
-    if value == OPAQUE:
-        return "which has no __cache_key__()"
-    return "which is lazy or can't be read"
+        return [Obstacle(f"they depend on {named([name])}, {LACKS[lacking[name]]}", fix) for name in names]
 
 
 def _classes_of_keyless(read: dict[str, str | None]) -> list[str]:
@@ -295,3 +278,29 @@ def _of_response(response: Any) -> Iterator[Obstacle]:
             encode(value, False, _integration_api.terms(results()).classes)
         except (TypeError, Error):
             yield Obstacle(f"the response's attribute {name!r} can't be shared", ABOVE)
+
+
+def obstacle_of_hooks(ignored: Container[str]) -> Obstacle | None:
+    """Return why an unrendered response must be left to Django, or None if no hook may change it.
+
+    Middleware may change a `TemplateResponse` before it is rendered. `cache_page` runs before those hooks, and would
+    have to render the response without them. So it stores no such page.
+    """
+    hooks = [path for path in _with_hooks(tuple(settings.MIDDLEWARE or ())) if path not in ignored]
+    if not hooks:
+        return None
+    return Obstacle(
+        f"process_template_response of {' and '.join(hooks)} may change them after the view",
+        f"If that changes no page, add {hooks!r} to ignore= or PEERAGE_PAGE_IGNORE. Otherwise use a context processor",
+    )
+
+
+@functools.lru_cache(maxsize=16)
+def _with_hooks(middleware: tuple[str, ...]) -> list[str]:
+    """Return the names of the middleware classes that have a template hook."""
+    found = []
+    for path in middleware:
+        with contextlib.suppress(ImportError):  # Django reports that when it serves a request
+            if hasattr(import_string(path), "process_template_response"):
+                found.append(path)
+    return found

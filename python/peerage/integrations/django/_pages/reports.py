@@ -16,6 +16,7 @@ from .input_names import ALL_BUT_ADDRESS, ALL_META, CONTEXT, SCOPE_CLIENT, Input
 
 DECLARE = "Declare what they depend on by cache_page(vary=...) or PEERAGE_PAGE_VARY; vary=() if on nothing"
 SPLIT = "Serve the personal part by another request, or remove cache_page"
+WRITE_LESS = "Let it write only when there is something to keep"
 CACHE_DATA = "Cache the view's data with @cached instead"
 NAMES = {
     ALL_META: "all of request.META",
@@ -100,14 +101,8 @@ class Reports:
     def gave_session(self) -> None:
         """Count a new visitor to whom middleware has given a session, and log a streak of them."""
         if self._detector.keeps_missing(self.name):
-            self.unstored(
-                [
-                    Obstacle(
-                        "middleware writes to the session of each new visitor, so nobody is anonymous",
-                        "Let it write only when there is something to keep",
-                    )
-                ]
-            )
+            reason = "middleware writes to the session of each new visitor, so nobody is anonymous"
+            self.unstored([Obstacle(reason, WRITE_LESS)])
 
     def stored(self, mismatched: list[str], context: list[tuple[str, str]]) -> None:
         """Count a stored page, and log the probable cause after a streak of pages without a hit.

@@ -29,7 +29,6 @@ OF_RESPONSES = {
     "_reason_phrase",
     "_handler_class",
     "_resource_closers",
-    "_closable_objects",
 }
 OF_RENDERING = {"using", "_is_rendered", "data", "exception", "content_type", "accepted_media_type"}
 

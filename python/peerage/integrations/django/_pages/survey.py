@@ -9,7 +9,6 @@ from __future__ import annotations
 import functools
 from typing import Any
 
-from asgiref.sync import sync_to_async
 from django.http.response import HttpResponseBase
 
 from ...._base.interruptions import ignoring
@@ -35,41 +34,28 @@ KEYLESS_VARY = Obstacle("vary returns an object that has no key", "Return plain 
 
 
 class Survey:
-    """Runs a view once, and collects its obstacles.
+    """Collects the obstacles of a view that runs within `inspection.watching()`.
 
-    Afterwards `found` has the obstacle `known`, and if `is_complete` is true, all others.
+    After `conclude`, `found` has the obstacle `known`, and if `is_complete` is true, all others.
     """
 
     def __init__(self, request: Any, run: functools.partial[Any], declared: PageDeclaration, known: Obstacle) -> None:
         if known is NEEDS_TOKENS:  # look for the obstacles that would remain with tokens=True
             declared = declared.for_clients()
         self._request = request
-        self._run = run
         self._declared = declared
         self._inputs = PageInputs(request, run, declared)
-        self._inspection = Inspection(request, run, declared, self._inputs, is_survey=True)
+        self.inspection = Inspection(request, run, declared, self._inputs, is_survey=True)
         self.found = [known]
         self.is_complete = False
 
-    def respond(self) -> Any:
-        with self._inspection.watching():
-            response = self._run()
-        self._conclude(response)
-        return response
-
-    async def arespond(self) -> Any:
-        with self._inspection.watching():
-            response = await self._run()
-        await sync_to_async(self._conclude)(response)
-        return response
-
-    def _conclude(self, response: Any) -> None:
+    def conclude(self, response: Any) -> None:
         self.is_complete = isinstance(response, HttpResponseBase) and response.status_code == 200
         if not self.is_complete:
             return
         with ignoring(Exception):  # only the log needs this, and `vary` may fail for such a request
-            self._inspection.note_reads(response)
-            self.found += self._inspection.obstacles(response)
+            self.inspection.note_reads(response)
+            self.found += self.inspection.obstacles(response)
             if self._inputs.arguments() in (OPAQUE, UNREAD):
                 self.found.append(KEYLESS_ARGUMENT)
             if digest(self._declared.results(self._request), evaluates=True) in (OPAQUE, UNREAD):

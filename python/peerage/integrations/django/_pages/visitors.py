@@ -164,7 +164,7 @@ class Watch:
         self,
         response: Any,
         shown: Shown,
-        csrf_template: str,
+        csrf_place: str,
         has_read_nonce: bool,
     ) -> Iterator[Obstacle]:
         """Yield an obstacle for each personal part of the page other than the user and the session."""
@@ -174,10 +174,7 @@ class Watch:
                 "the view reads a cookie", "Put vary_on_cookie below cache_page, for a page for each set of cookies"
             )
         if self.has_made_token:
-            where = ""
-            if csrf_template:
-                where = f" in the template {csrf_template}"
-            yield Obstacle(f"the view makes a CSRF token{where}", SPLIT)
+            yield Obstacle(f"the view makes a CSRF token{csrf_place}", SPLIT)
         if "added_new" in self._of_view or (messages is not None and messages.used and len(messages)):
             yield Obstacle("the view adds or shows a message", SPLIT)
         if names_visitor(response.items(), shown.body) or self._has_nonce(shown, has_read_nonce):
