@@ -29,6 +29,7 @@ OF_RESPONSES = {
     "_reason_phrase",
     "_handler_class",
     "_resource_closers",
+    "_closable_objects",  # the `__getstate__` of REST framework adds it
 }
 OF_RENDERING = {"using", "_is_rendered", "data", "exception", "content_type", "accepted_media_type"}
 
