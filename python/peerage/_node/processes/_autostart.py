@@ -19,6 +19,7 @@ from typing import Any, Protocol
 from ... import _native
 from ..._base import greenlets
 from . import _exits
+from ._masters import identity, vouch_for
 from ._recognition import is_pool_child, is_tool, recognise
 from ._refusal import as_part_of_start
 from ._servers import SERVERS, embedding_server
@@ -163,8 +164,6 @@ def _is_before_server() -> bool:
 
 def _say_is_worker(master_pid: int) -> None:
     """Announce that this process is a worker, so that a leaving worker waits for it and hands its entries over."""
-    from ._masters import identity, vouch_for
-
     with contextlib.suppress(OSError):
         if master := identity(master_pid):
             vouch_for(master)

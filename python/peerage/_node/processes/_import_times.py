@@ -10,9 +10,9 @@ import logging
 import math
 import os
 
+from ._masters import start_time
 from ._recognition import recognise, server_frames
 from ._servers import SERVERS, embedding_server
-from ._start_times import start_time
 
 
 class ImportTimes:

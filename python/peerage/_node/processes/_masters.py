@@ -1,4 +1,5 @@
-"""Names a web server's master process, and tells whether it has ended. Files in /tmp last as long as their master.
+"""Names a web server's master process, finds its children, and tells whether it has ended. Files in /tmp last as long
+as their master.
 
 A process can't see a master in another PID or time namespace, as when two containers share /tmp. So each worker
 vouches for its master by a lock on a file, which the system releases when the worker ends:
@@ -29,6 +30,11 @@ UNVOUCHED_S = 600.0  # how long a master in another namespace may be without wor
 _last_identities: dict[int, str] = {}  # by pid, for moments in which no file can be opened
 
 
+def status_of(pid: int) -> list[bytes]:
+    """Return the fields of /proc/PID/stat that follow the program's name."""
+    return Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+
+
 def identity(pid: int) -> str:
     """Return a process's pid with its start time, since pids are reused, or an empty text if it has ended.
 
@@ -38,7 +44,7 @@ def identity(pid: int) -> str:
     try:
         with contextlib.suppress(PermissionError):
             os.kill(pid, 0)
-        fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+        fields = status_of(pid)
     except ProcessLookupError:
         return ""
     except OSError as error:
@@ -52,6 +58,27 @@ def identity(pid: int) -> str:
         else:
             _last_identities[pid] = f"{pid}-{int(fields[19])}"
     return _last_identities[pid]
+
+
+def start_time(pid: int) -> float | None:
+    """Return the Unix time at which the process was forked, to a hundredth of a second, or None if that is unknown."""
+    ticks = identity(pid).partition("-")[2]
+    if not ticks:
+        return None
+    age_s = time.clock_gettime(time.CLOCK_BOOTTIME) - int(ticks) / os.sysconf("SC_CLK_TCK")
+    return time.time() - age_s
+
+
+def children_of(parent: int) -> dict[int, int]:
+    """Map the pid of each living child to its start, in clock ticks since the boot. Without /proc there are none."""
+    children = {}
+    with contextlib.suppress(OSError):
+        for pid in map(int, filter(str.isdecimal, os.listdir("/proc"))):
+            with contextlib.suppress(OSError, IndexError):  # it has just ended
+                fields = status_of(pid)
+                if int(fields[1]) == parent and fields[0] != b"Z":
+                    children[pid] = int(fields[19])
+    return children
 
 
 def has_ended(master: str, patience_s: float = UNVOUCHED_S) -> bool:

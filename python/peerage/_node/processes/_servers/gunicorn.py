@@ -11,11 +11,13 @@ import signal
 import sys
 import time
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 from types import FrameType
 from typing import Any
 
 from .... import _native
 from ...._base.patches import failures, install
+from .._masters import children_of, status_of
 from .._stacks import callers, place_of
 from .base import (
     Frames,
@@ -180,7 +182,11 @@ class Gunicorn(ServerAdapter):
     def _is_replaced(self) -> bool:
         """Return whether the master has a full set of younger workers. A reload starts them before it stops the old."""
         wanted = _setting(self._worker, "workers")
-        return bool(wanted) and sum(map(self.is_worker, _younger_siblings())) >= wanted
+        if not wanted:
+            return False
+        starts = children_of(os.getppid())
+        younger = [pid for pid, start in starts.items() if start > starts.get(os.getpid(), start)]
+        return sum(map(self.is_worker, younger)) >= wanted
 
     def _master_listens(self) -> bool | None:
         """Return whether the master still has its listeners, or None if /proc does not tell, as with `--user`.
@@ -211,13 +217,11 @@ class Gunicorn(ServerAdapter):
         """Return the master's child that has re-executed gunicorn, or 0. The workers have only been forked.
 
         The master starts such a successor on SIGUSR2. Only this reloads the code of a preloaded application."""
-        with contextlib.suppress(OSError):
-            if "gunicorn.arbiter" in sys.modules:
-                for pid in filter(str.isdecimal, os.listdir("/proc")):
-                    with contextlib.suppress(OSError):
-                        is_child = int(_status_of(int(pid))[1]) == master_pid
-                        if is_child and _is_new_program(int(pid)) and b"gunicorn" in _read(f"/proc/{pid}/cmdline"):
-                            return int(pid)
+        if "gunicorn.arbiter" in sys.modules:
+            for pid in children_of(master_pid):
+                with contextlib.suppress(OSError):
+                    if _is_new_program(pid) and b"gunicorn" in Path(f"/proc/{pid}/cmdline").read_bytes():
+                        return pid
         return 0
 
 
@@ -234,35 +238,12 @@ def _may_import(hook: object) -> bool:
     return not is_own and not LOGGING_NAMES.issuperset(code.co_names + code.co_freevars)
 
 
-def _read(path: str) -> bytes:
-    with open(path, "rb") as file:
-        return file.read()
-
-
-def _status_of(pid: int) -> list[bytes]:
-    """Return the fields of /proc/PID/stat that follow the program's name."""
-    return _read(f"/proc/{pid}/stat").rpartition(b")")[2].split()
-
-
-def _younger_siblings() -> list[int]:
-    """Return the living children of this process's parent that have started after this process."""
-    found = []
-    with contextlib.suppress(OSError):
-        started = int(_status_of(os.getpid())[19])
-        for pid in map(int, filter(str.isdecimal, os.listdir("/proc"))):
-            with contextlib.suppress(OSError, IndexError):  # it has just ended
-                status = _status_of(pid)
-                if int(status[1]) == os.getppid() and status[0] != b"Z" and int(status[19]) > started:
-                    found.append(pid)
-    return found
-
-
 def _is_new_program(pid: int) -> bool:
-    return not int(_status_of(pid)[6]) & PF_FORKNOEXEC
+    return not int(status_of(pid)[6]) & PF_FORKNOEXEC
 
 
 def _user_of(pid: int) -> list[bytes]:
-    return _read(f"/proc/{pid}/status").partition(b"\nUid:")[2].split()[:1]
+    return Path(f"/proc/{pid}/status").read_bytes().partition(b"\nUid:")[2].split()[:1]
 
 
 def _open_files(pid: int) -> set[str]:

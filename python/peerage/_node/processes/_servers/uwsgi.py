@@ -23,6 +23,7 @@ from .... import _native
 from ...._base import greenlets
 from ...._base.patches import install
 from ...._base.warn_once import warn_once
+from .._masters import start_time
 from .base import EmbeddingAdapter, Frames, Grace, ServerProcess, ShutdownListener, grace_before_kill, kill_master
 from .names import attribute
 
@@ -56,8 +57,6 @@ class Uwsgi(EmbeddingAdapter):
 
     def interpreter_start(self) -> float:
         """Return the start time, which uWSGI gives only in whole seconds. A reload re-executes uWSGI in its process."""
-        from .._start_times import start_time
-
         return max(float(_module().started_on), start_time(_first_pid()) or 0.0)
 
     def inherited_modules(self, frames: Frames) -> set[str] | None:

@@ -21,12 +21,12 @@ from typing import Any
 from .... import _native
 from ...._base.warn_once import warn_once
 from ...._native import SettingError
+from .._masters import start_time
 from .._recognition import is_test_run
 from .._refusal import count_workers
 from .._role import Role
 from .._servers import SERVERS
 from .._shortage import is_shortage
-from .._start_times import start_time
 from . import default_directory
 from .default_site import DefaultSite
 from .journal_folder import JournalFolder

@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any
 
 from .... import _native
-from .._masters import identity, is_worker_of
+from .._masters import identity, is_worker_of, status_of
 from .._servers import SERVERS
 from .._shutdown import shutdown
 from .custody import JOURNAL_WHOLE, Custody
@@ -117,7 +117,7 @@ class Successors:
             ticks_per_s = os.sysconf("SC_CLK_TCK")
             for pid in set(filter(str.isdecimal, os.listdir("/proc"))) - self._others:
                 with contextlib.suppress(OSError, IndexError):  # it has just ended
-                    fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+                    fields = status_of(int(pid))
                     started = int(fields[19]) / ticks_per_s
                     if int(fields[1]) != self._master_pid or fields[0] == b"Z" or started <= self._since:
                         self._others.add(pid)
