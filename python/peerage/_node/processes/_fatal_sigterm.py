@@ -13,7 +13,6 @@ from collections.abc import Callable
 
 from ... import _native
 from ..._base import greenlets
-from ._servers import embedding_server
 
 LIMIT_MS = 8000  # the process dies this long after the signal, whatever it does. Docker kills after 10 s
 DRAIN_MS = LIMIT_MS // 2  # the other half is for a snapshot
@@ -22,34 +21,28 @@ JOIN_S = 1.0
 Close = Callable[[int], None]  # closes a node, with so many milliseconds for its handoff
 
 _closes: set[Close] = set()  # of the nodes that must close before the process dies
-
-
-class _Waiter:
-    """Stands for the one thread of a process that waits for the signal."""
-
-    thread: threading.Thread | greenlets.RealThread | None = None  # once it has started
-
-
-_waiters: dict[int, _Waiter] = {}  # by process
+# By process: the one thread that waits for the signal. The list is empty until that thread has started.
+_waiters: dict[int, list[threading.Thread | greenlets.RealThread]] = {}
 
 
 def postpone_for(close: Close) -> None:
     """Call `close` before SIGTERM kills this process. Repeat the call, because a server may restore the default."""
-    if embedding_server():
-        return
     _closes.add(close)
     postpone()
 
 
 def postpone() -> bool:
-    """Postpone the signal if it has its default action and a node is still open. Return whether it is postponed."""
+    """Postpone the signal if it has its default action and a node is still open. Return whether it is postponed.
+
+    An adapter calls this when its server has just removed its handler. If the workers got the stop signal at the same
+    time as their master, the master's SIGTERM is yet to come."""
     if not (_closes and _native.Node.postpone_sigterm()):
         return False
     is_immune = os.getpid() == 1  # the first process of a container goes on, so the signal only announces its stop
-    waiter = _Waiter()
+    waiter: list[threading.Thread | greenlets.RealThread] = []
     if not is_immune and _waiters.setdefault(os.getpid(), waiter) is waiter:
         try:
-            waiter.thread = greenlets.start_thread("sigterm", _close_and_die)
+            waiter.append(greenlets.start_thread("sigterm", _close_and_die))
         except RuntimeError:  # no more threads
             del _waiters[os.getpid()]
             _native.Node.release_sigterm()
@@ -70,10 +63,10 @@ def release_for(close: Close) -> None:
     _closes.discard(close)
     if _closes:
         return
-    waiter = _waiters.get(os.getpid())
+    waiter = _waiters.get(os.getpid(), [])
     _native.Node.release_sigterm()
-    if waiter and waiter.thread and waiter.thread is not threading.current_thread():
-        waiter.thread.join(JOIN_S)
+    if waiter and waiter[0] is not threading.current_thread():
+        waiter[0].join(JOIN_S)
 
 
 def _close_and_die() -> None:

@@ -44,14 +44,6 @@ class Shutdown:
         finally:
             self.is_ending = False
 
-    def postpone_sigterm(self) -> bool:
-        """Protect the handoff from SIGTERM, whose handler the server has just removed. Return whether it is postponed.
-
-        If the workers got the stop signal at the same time as their master, the master's SIGTERM is yet to come."""
-        from . import _fatal_sigterm
-
-        return _fatal_sigterm.postpone()
-
     def learn(self) -> None:
         """Read the server's graceful timeout. Call it in a server's worker, while the server runs."""
         frames = server_frames()

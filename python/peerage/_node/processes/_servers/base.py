@@ -60,8 +60,6 @@ class ShutdownListener(Hashable, Protocol):
 
     def ending(self) -> contextlib.AbstractContextManager[None]: ...
 
-    def postpone_sigterm(self) -> bool: ...
-
 
 class Heartbeat(Protocol):
     """Detects that the server is about to time this worker out, and can prevent that. Poll it every `poll_s`."""

@@ -17,6 +17,7 @@ from typing import Any
 
 from .... import _native
 from ...._base.patches import failures, install
+from .. import _fatal_sigterm
 from .._masters import children_of, status_of
 from .._stacks import callers, place_of
 from .base import (
@@ -100,7 +101,7 @@ class Gunicorn(ServerAdapter):
             _keep_heartbeat_file(worker)
             loop = _of(worker, "loop") if type(worker).__module__ == ASGI_WORKER else getattr(worker, "loop", None)
             if isinstance(loop, asyncio.AbstractEventLoop):  # it does not exist yet during the hook `post_fork`
-                _postpone_sigterm_after_loop(loop, shutdown)
+                _postpone_sigterm_after_loop(loop)
                 _wake_uvloop(loop)
 
     def patch_for_jobs(self, frames: Frames, shutdown: ShutdownListener) -> None:
@@ -263,13 +264,13 @@ def _keep_heartbeat_file(worker: Any) -> None:
 
 
 @functools.cache
-def _postpone_sigterm_after_loop(loop: asyncio.AbstractEventLoop, shutdown: ShutdownListener) -> None:
+def _postpone_sigterm_after_loop(loop: asyncio.AbstractEventLoop) -> None:
     """Postpone SIGTERM and SIGQUIT once the loop has closed, because asyncio then removes the worker's handlers."""
 
     def postponing(own_close: Callable[[], None]) -> Callable[[], None]:
         def close() -> None:
             own_close()
-            if shutdown.postpone_sigterm():
+            if _fatal_sigterm.postpone():
                 _native.Node.postpone_sigquit()  # the master passes SIGINT on as that signal
 
         return close

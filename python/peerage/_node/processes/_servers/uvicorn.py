@@ -14,6 +14,7 @@ from types import FrameType
 from typing import Any
 
 from ...._base.patches import install
+from .. import _fatal_sigterm
 from .base import (
     Frames,
     Grace,
@@ -64,7 +65,7 @@ class Uvicorn(ServerAdapter):
         if frame and (server := local(frame, "self")):
             _servers[id(server)] = server  # a request that blocks the event loop keeps `shutdown` from being called
             if attribute("uvicorn", server, "started") is False:
-                _watch_captured_signals(server, shutdown)
+                _watch_captured_signals(server)
 
     def count_workers(self, frames: Frames) -> int:
         if RUN not in frames or not _worker(frames[RUN]).master_pid or _worker(frames[RUN]).in_development:
@@ -95,7 +96,7 @@ def _close_after_shutdown(shutdown: ShutdownListener) -> None:
             shutdown.is_forced = lambda: bool(attribute("uvicorn", server, "force_exit"))
             with install("uvicorn.shutdown") as patch:  # the configuration chooses the class of the lifespan
                 patch.wrap(server.lifespan, "shutdown", after_scheduled_runs)
-            _watch_captured_signals(server, shutdown)
+            _watch_captured_signals(server)
             with shutdown.ending():
                 await own_shutdown(server, *args, **kwargs)
             if _will_be_killed(server):
@@ -114,20 +115,16 @@ class CapturedSignals(list[int]):
     At that point, open nodes postpone SIGTERM: the master may still send one, and uvicorn re-raises one that arrived
     after `shutdown`. Older versions skip `shutdown` if the signal arrived during their startup."""
 
-    def __init__(self, shutdown: ShutdownListener) -> None:
-        super().__init__()
-        self._shutdown = shutdown
-
     def __reversed__(self) -> Iterator[int]:
-        self._shutdown.postpone_sigterm()
+        _fatal_sigterm.postpone()
         return super().__reversed__()
 
 
-def _watch_captured_signals(server: Any, shutdown: ShutdownListener) -> None:
+def _watch_captured_signals(server: Any) -> None:
     captured = attribute("uvicorn", server, "_captured_signals")
     if type(captured) is list:
         with install("uvicorn.shutdown") as patch:
-            patch.replace(server, "_captured_signals", CapturedSignals(shutdown))
+            patch.replace(server, "_captured_signals", CapturedSignals())
             server._captured_signals.extend(captured)  # afterwards, so that a signal in between is not lost
 
 

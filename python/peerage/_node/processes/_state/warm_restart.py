@@ -24,6 +24,7 @@ from .. import _fatal_sigterm
 from .._exits import signals_deferred
 from .._masters import vouch_for
 from .._role import Role
+from .._servers import embedding_server
 from .._servers.base import Heartbeat
 from .._shortage import as_engine_error, is_shortage
 from . import saved_throttles
@@ -430,7 +431,7 @@ class WarmRestart:
     # -- SIGTERM without a handler ---------------------------------------------------------------
 
     def _postpone_sigterm(self) -> None:
-        if self._is_used and not self._role.is_guest and not self._role.process.in_development:
+        if self._saves and not self._role.is_guest and not embedding_server():
             _fatal_sigterm.postpone_for(self._close_after_start)
 
     def _close_after_start(self, drain_ms: int) -> None:
