@@ -116,7 +116,7 @@ os.rmdir(sys.argv[1])
 AS_OTHER_USER = ("import asyncio, concurrent.futures.thread, os, traceback, peer_worker; "
                  "import peerage._node.processes._private_cache, peerage._node.processes._member_log; "
                  "import peerage._node.processes._stamps, peerage._node.processes._state.warm_restart; "
-                 "import peerage._node.processes._reloader, peerage._node.processes._status_log; "
+                 "import peerage._node.processes._status_log; "
                  "os.setuid(12345); peer_worker.main()")
 
 

@@ -33,8 +33,7 @@ from .processes._autostart import Autostart
 from .processes._closing import REFUSAL, Closing
 from .processes._refusal import as_part_of_start, refusing
 from .processes._role import Role
-from .._base.durations import to_ms
-from .._base.durations import wait_clock
+from .._base.durations import to_ms, wait_clock
 from .threads import Threads
 
 if TYPE_CHECKING:
@@ -242,13 +241,13 @@ class Node:
         with delaying_forks():
             from .processes._member_log import MemberLog
             from .processes._private_cache import PrivateCache
-            from .processes._reloader import drop_results
             from .processes._state import saved_causes, saved_throttles
 
         self.figures.begin(self)
         self._member_log = MemberLog(self.native)
         self._last_lines += self._member_log.close, self._status_log.look
-        self._last_lines.append(functools.partial(drop_results, self.native, self.settings, self.role, self.stamps))
+        if not self.has_redis:      # the results in Redis are meant to outlive a development server
+            self._last_lines.append(functools.partial(self.stamps.drop_if_reloaded, self.role))
         if not self.is_guest:
             self._last_lines.append(self.stamps.withdraw_if_edited)
         if self._may_own:

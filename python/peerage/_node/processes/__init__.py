@@ -6,7 +6,6 @@
     _exits.py           the end of a worker; `_shutdown.py` says how long it waits
     _stops.py           notices a stop beside open requests; `_fatal_sigterm.py` handles one without a handler
     _forked_child.py    the end of a worker that `multiprocessing` has forked
-    _reloader.py        the end of a development server's worker
     _settings_check.py  finds unsafe settings, for which `_refusal.py` halts the server
     _stamps.py          which code has made a result; `_source_digest.py` takes the digest of the application's files
     _import_times.py    from when the modules are, so that the digest notices a later edit

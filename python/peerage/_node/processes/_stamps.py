@@ -13,6 +13,7 @@ from typing import Any
 from ..._native import Error, Node
 from ..writes import Change
 from . import _source_digest
+from ._role import Role
 from ._source_files import Origin
 
 DIGEST_BYTES = 5
@@ -23,14 +24,12 @@ class Stamps:
 
     def __init__(self, native: Node, release: str, *, is_shared: bool) -> None:
         self._native = native
-        self._release = release
-        self._is_shared = is_shared  # unshared results end with this process, so they can't outlive its code
-        self._read_sources()
         self._descriptions: dict[bytes, Any] = {}  # by key prefix
         self._digests: dict[bytes, int] = {}
         self.marks: set[bytes] = set()  # the names of the tag tombstones that drop all results and pages of these keys
         # Maps a cache's prefix to a function that describes the framework's settings, or returns None if it can't yet.
         self.settings_of: dict[bytes, Callable[[], Any]] = {}
+        self.renew(release, is_shared=is_shared)
 
     def define(self, cache: bytes, start: bytes, description: Any, origin: Origin | None) -> bool:
         """Define the keys of this cache that begin with `start`. Return False if that must be repeated later, because
@@ -67,8 +66,10 @@ class Stamps:
     def renew(self, release: str, *, is_shared: bool) -> None:
         """Repeat all definitions for a new native node."""
         self._release = release
-        self._is_shared = is_shared
-        self._read_sources()
+        self._is_shared = is_shared  # unshared results end with this process, so they can't outlive its code
+        if self._needs_sources:
+            for origin in _source_digest.origins_being_imported():
+                self.read_sources_at(origin)
         self.define_again()
 
     def define_again(self) -> None:
@@ -90,6 +91,20 @@ class Stamps:
             for start in starts:  # under another stamp, the store hides those results
                 self._native.define(start, int.from_bytes(os.urandom(DIGEST_BYTES), "big"), True)
 
+    def drop_if_reloaded(self, role: Role) -> None:
+        """Invalidate all results and pages that this process has defined, if it is the worker of a development server.
+
+        Its reloader expects edited code. Alone, such a server starts with an empty cache. But any other process of the
+        fleet, such as a shell, would keep the entries for the next worker, and no stamp shows the edit of a view, a
+        helper or a template. Set values stay. Workers of other hosts are meant to keep their entries, so this method
+        does nothing if there are any."""
+        if role.process.kind != "worker" or not role.process.in_development or role.is_guest:
+            return
+        if others := [member for member in self._native.members() if not (member.self or member.observer)]:
+            host = self._native.address().rpartition(":")[0] + ":"
+            if all(member.guest or member.address.startswith(host) for member in others):
+                self.invalidate(self.marks)
+
     def invalidate(self, marks: set[bytes]) -> None:
         """Drop the results and pages of these tag tombstones in the whole fleet, as far as that is possible."""
         with contextlib.suppress(Error):
@@ -99,11 +114,6 @@ class Stamps:
     @property
     def _needs_sources(self) -> bool:
         return self._is_shared and not self._release
-
-    def _read_sources(self) -> None:
-        if self._needs_sources:
-            for origin in _source_digest.origins_being_imported():
-                self.read_sources_at(origin)
 
 
 def _mark_of(start: bytes) -> bytes:
