@@ -7,18 +7,19 @@ from collections.abc import Callable
 
 from ._refusal import as_part_of_start
 from ._servers import embedding_server
+from ._servers.base import EmbeddingAdapter
 
 
 def guard_forks(leave: Callable[[], None], start: Callable[[], None]) -> None:
     """In the server's master, call `leave` before each fork, and `start` in each new worker."""
     if server := embedding_server():
-        server.patch_fork(_at_start(leave), _at_start(start))
+        _patch_once(server, leave, start)
 
 
 @functools.cache
-def _at_start(hook: Callable[[], None]) -> Callable[[], None]:
-    """Wrap a hook so that it counts as a part of the server's start, although the application has loaded by then."""
-    return as_part_of_start()(hook)
+def _patch_once(server: EmbeddingAdapter, leave: Callable[[], None], start: Callable[[], None]) -> None:
+    """Let both hooks count as a part of the server's start, although the application has loaded by then."""
+    server.patch_fork(as_part_of_start()(leave), as_part_of_start()(start))
 
 
 def check_threads(*, are_needed: bool) -> None:

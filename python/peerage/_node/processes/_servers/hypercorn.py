@@ -12,7 +12,6 @@ from .base import (
     ServerAdapter,
     ServerProcess,
     ShutdownListener,
-    StopCheck,
     as_count,
     grace_for_requests,
     kill_master,
@@ -47,6 +46,7 @@ class Hypercorn(ServerAdapter):
     awaited = {SERVE: _worker}
     lifespan = [("hypercorn.asyncio.lifespan", name) for name in ("wait_for_startup", "wait_for_shutdown")]
     stop_names = dict.fromkeys(WORKERS, ("shutdown_event",))
+    stop_checks = {SERVE: _is_terminated}
     script_module = "hypercorn"
 
     def __init__(self) -> None:
@@ -75,12 +75,6 @@ class Hypercorn(ServerAdapter):
 
     def is_stopping(self) -> bool:
         return bool(self._shutdown_event and self._shutdown_event.is_set())
-
-    def stop_check(self, frames: Frames) -> StopCheck | None:
-        frame = frames.get(SERVE)
-        if not frame:
-            return None
-        return lambda: _is_terminated(frame)
 
     def patch_for_jobs(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if "hypercorn.asyncio.lifespan" in sys.modules:

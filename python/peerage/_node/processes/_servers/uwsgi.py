@@ -105,7 +105,22 @@ class Uwsgi(EmbeddingAdapter):
         return None
 
     def patch_fork(self, leave: Callable[[], None], start: Callable[[], None]) -> None:
-        _guard_forks(leave, start)
+        if not _is_master():
+            return
+        _start_after_fork(start)  # a single process does not fork, and pyuwsgi forks unnoticed
+
+        def before_fork() -> None:
+            if os.getpid() == _master_pid():
+                _start_after_fork(start)
+                if _module().masterpid():  # else this process goes on as the first worker
+                    leave()
+
+        with install("uwsgi.fork"):
+            if _has_option("py-call-uwsgi-fork-hooks"):
+                # `os.fork` has a calling frame. The application may fork while it loads, and keeps its nodes then.
+                os.register_at_fork(before=lambda: None if sys._getframe().f_back else before_fork())
+            else:
+                _native.Node.guard_forks(before_fork)
 
     def patch_exit(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if not self.is_running():
@@ -166,26 +181,6 @@ class Harakiri:
 
 
 # -- forking ---------------------------------------------------------------------------------------------
-
-
-@functools.cache
-def _guard_forks(leave: Callable[[], None], start: Callable[[], None]) -> None:
-    if not _is_master():
-        return
-    _start_after_fork(start)  # a single process does not fork, and pyuwsgi forks unnoticed
-
-    def before_fork() -> None:
-        if os.getpid() == _master_pid():
-            _start_after_fork(start)
-            if _module().masterpid():  # else this process goes on as the first worker
-                leave()
-
-    with install("uwsgi.fork"):
-        if _has_option("py-call-uwsgi-fork-hooks"):
-            # `os.fork` has a calling frame. The application may fork while it loads, and keeps its nodes then.
-            os.register_at_fork(before=lambda: None if sys._getframe().f_back else before_fork())
-        else:
-            _native.Node.guard_forks(before_fork)
 
 
 def _start_after_fork(start: Callable[[], None]) -> None:
