@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Iterator
 from types import FrameType
 from typing import Any
@@ -12,6 +13,7 @@ from ._stacks import local, package_of, search
 
 ASYNC_SERVERS = {server.package for server in SERVERS if server.lifespan}
 RUNNERS = {*ASYNC_SERVERS, "asyncio", "uvloop", "taskgroup"}  # packages that run event loops
+LOOP_NAMES = ("loop",), ("self",), ("self", "loop"), ("self", "_loop")  # where their frames hold the loop
 
 
 def running_loops() -> set[asyncio.AbstractEventLoop]:
@@ -27,21 +29,12 @@ def running_loops() -> set[asyncio.AbstractEventLoop]:
 
 def loop_of(frame: FrameType) -> asyncio.AbstractEventLoop | None:
     """Return the running event loop that a frame holds under one of the usual names."""
-    for names in ("loop",), ("self",), ("self", "loop"), ("self", "_loop"):
-        found = None
-        if names == ("loop",) or package_of(frame) in RUNNERS:
-            found = local(frame, *names)
-        if isinstance(found, asyncio.AbstractEventLoop) and _is_running(found):
-            return found
+    for names in LOOP_NAMES if package_of(frame) in RUNNERS else [("loop",)]:
+        found = local(frame, *names)
+        with contextlib.suppress(AttributeError):  # a loop that another thread is still constructing lacks attributes
+            if isinstance(found, asyncio.AbstractEventLoop) and found.is_running():
+                return found
     return None
-
-
-def _is_running(loop: asyncio.AbstractEventLoop) -> bool:
-    """Return whether a loop runs. A loop that another thread is still constructing lacks its attributes."""
-    try:
-        return loop.is_running()
-    except AttributeError:
-        return False
 
 
 def task_frames(loop: asyncio.AbstractEventLoop) -> Iterator[FrameType]:

@@ -22,8 +22,8 @@ _has_jobs = False  # a node of this process, or of its master, has work that a s
 def close_with_server(close: Callable[[], None], aclose: Callable[[], Awaitable[None]]) -> None:
     """Make the server close the nodes before it ends this process. Call it in a server's worker."""
     shutdown.close, shutdown.aclose = close, aclose
-    shutdown.learn()
     frames = server_frames()
+    shutdown.learn(frames)
     checked_servers(frames)
     stops.learn(frames)
     for server in SERVERS:

@@ -45,21 +45,17 @@ def recognise() -> ServerProcess:
         found = server.process()
     else:
         checked_servers({})
-        found = _search_stacks() or _search_tasks()
+        found = _search()
     if "true" in map(os.environ.get, RELOADER_VARIABLES):
         return found._replace(in_development=True)
     return found
 
 
-def _search_stacks() -> ServerProcess | None:
-    if not any((module in sys.modules for module, _ in MARKERS)):
-        return None
-    return search(_innermost)
-
-
-def _search_tasks() -> ServerProcess:
-    awaited = awaited_server()
-    if awaited:
+def _search() -> ServerProcess:
+    """Return the role that the stacks show, or else the one that the tasks show."""
+    if any(module in sys.modules for module, _ in MARKERS) and (found := search(_innermost)):
+        return found
+    if awaited := awaited_server():
         return AWAITED[place_of(awaited[1])](awaited[1])
     return OTHER
 

@@ -15,6 +15,7 @@ import sys
 from collections.abc import Callable, Iterator
 from typing import NoReturn
 
+from ..._base.greenlets import setting
 from ..._native import SettingError
 from ._recognition import is_test_run, recognise, server_frames
 from ._servers import SERVERS
@@ -39,11 +40,8 @@ def check_before_serving(check: Callable[[], None]) -> None:
 @contextlib.contextmanager
 def as_part_of_start(*, is_part: bool = True) -> Iterator[None]:
     """Let a refusal in the block halt the server, although this worker may have begun to take requests."""
-    token = _is_of_start.set(is_part or _is_of_start.get())
-    try:
+    with setting(_is_of_start, is_part or _is_of_start.get()):
         yield
-    finally:
-        _is_of_start.reset(token)
 
 
 def refuse(message: str) -> NoReturn:

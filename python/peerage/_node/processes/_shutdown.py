@@ -12,9 +12,9 @@ from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
 from ..._base.warn_once import warn_once
-from ._recognition import is_development, server_frames
+from ._recognition import is_development
 from ._servers import SERVERS
-from ._servers.base import SHORT_S, UNSTATED_S, Grace
+from ._servers.base import SHORT_S, UNSTATED_S, Frames, Grace
 
 PHASE_GAP_S = 5.0  # after this long without a wait, the process is assumed to have outlived its server
 
@@ -44,9 +44,8 @@ class Shutdown:
         finally:
             self.is_ending = False
 
-    def learn(self) -> None:
+    def learn(self, frames: Frames) -> None:
         """Read the server's graceful timeout. Call it in a server's worker, while the server runs."""
-        frames = server_frames()
         stated = filter(None, (server.grace(frames) for server in SERVERS))
         if is_development():
             self.grace = Grace(SHORT_S)

@@ -68,12 +68,11 @@ class StatusLog:
             log.warning(FORGOTTEN)
         if not stats["journal_recovering"]:
             self._logged_recovery = None
-        elif self._logged_recovery is None or now >= self._logged_recovery + SLOW_S:
-            if self._logged_recovery is None:
-                level = logging.INFO
-            else:
-                level = logging.WARNING
-            log.log(level, RECOVERING, stats["journal_recovery_percent"])
+        elif self._logged_recovery is None:
+            log.info(RECOVERING, stats["journal_recovery_percent"])
+            self._logged_recovery = now
+        elif now >= self._logged_recovery + SLOW_S:
+            log.warning(RECOVERING, stats["journal_recovery_percent"])
             self._logged_recovery = now
 
     def _log_unreachable(self) -> None:

@@ -10,15 +10,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import weakref
-from typing import TYPE_CHECKING
 
 from ... import _native
 from ._recognition import server_frames
 from ._servers import SERVERS
+from ._servers.base import Frames, StopCheck
 from ._stacks import place_of, search
-
-if TYPE_CHECKING:
-    from ._servers.base import Frames, StopCheck
 
 # Python waits for threads in these functions, at its exit and at the end of `asyncio.run`.
 JOINING = {("threading", "_shutdown"), ("asyncio.runners", "close"), ("asyncio.base_events", "_do_shutdown")}
