@@ -53,7 +53,7 @@ def find_all(settings: Mapping[str, Any]) -> list[Path]:
 
 def find_below_any_base(settings: Mapping[str, Any]) -> list[Path]:
     """Return the directories that would be the default with this environment, or with fewer variables."""
-    return [path.resolve() for path in _paths_below(bases(), settings) if os.path.isdir(path)]
+    return [path.resolve() for path in _paths(settings, bases_max=None) if os.path.isdir(path)]
 
 
 def find_closed(settings: Mapping[str, Any]) -> list[Path]:
@@ -125,13 +125,9 @@ def names_of(settings: Mapping[str, Any]) -> list[str]:
     return [digest(f"directory\0{secret.strip().lower()}") for secret in show(settings["secret"]).split(",")]
 
 
-def _paths(settings: Mapping[str, Any]) -> list[Path]:
-    """Return the directory's path for each secret."""
-    return _paths_below(bases()[:1], settings)
-
-
-def _paths_below(folders: list[str], settings: Mapping[str, Any]) -> list[Path]:
-    return [Path(base, "peerage", name) for base in folders for name in names_of(settings)]
+def _paths(settings: Mapping[str, Any], bases_max: int | None = 1) -> list[Path]:
+    """Return the directory's path for each secret, below the first so many bases."""
+    return [Path(base, "peerage", name) for base in bases()[:bases_max] for name in names_of(settings)]
 
 
 def _count_bytes(folder: Path) -> int:

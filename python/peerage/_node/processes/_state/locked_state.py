@@ -86,11 +86,9 @@ def why_taken(
 
     `may_use` is the result of the site's `enter`. A node that starts beside running workers takes nothing from them,
     but can't save anything either. So it may start, with a warning, only if its journal is turned off."""
-    ports: set[int] = set()
-    if site.users and not may_use and settings.get("journal", True):
-        ports = site.ports_of_users or Links(settings).ports_of(folder)
-    elif not site.users:
-        ports = Links(settings).ports_of(folder)
+    if site.users and (may_use or not settings.get("journal", True)):
+        return None
+    ports = site.ports_of_users or Links(settings).ports_of(folder)
     if not are_foreign(ports, settings) or not (site.users or _finds(native, folder, settings, OWN_VALUES)):
         return None
     return (

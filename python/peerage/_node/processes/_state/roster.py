@@ -58,10 +58,9 @@ class Roster:
 
     def __init__(self, settings: Mapping[str, Any]) -> None:
         self._files = None
+        self._path = None
         if "state_dir" in settings and settings["enable_peers"]:
             self._files = SnapshotFiles(settings, 0)
-        self._path = None
-        if self._files:
             self._path = (self._files.folder / f"{self._files.fleet}.roster").absolute()
 
     def make(self) -> None:

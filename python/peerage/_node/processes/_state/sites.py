@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 
 from ...._config.settings import show
 from .._shortage import is_shortage
-from .snapshot_files import POLL_S, SnapshotFiles, digest
+from .snapshot_files import POLL_S, SnapshotFiles, digest, release
 
 DEFAULT_PORT = 7946
 LOCK_WAIT_S = 2.0  # the longest wait for a lock, because the process that holds it may be suspended
@@ -145,7 +145,7 @@ class ApplicationSite:
             _lock_or_time_out(fd, fcntl.LOCK_EX)
             yield
         finally:
-            _release(fd)
+            release(fd)
 
 
 def port_of(settings: Mapping[str, Any]) -> int:
@@ -154,13 +154,6 @@ def port_of(settings: Mapping[str, Any]) -> int:
 
 def _open(path: Path) -> int:
     return os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
-
-
-def _release(fd: int) -> None:
-    """Unlock and close a file. Closing is not enough, because another thread may have forked meanwhile."""
-    with contextlib.suppress(OSError):
-        fcntl.flock(fd, fcntl.LOCK_UN)
-    os.close(fd)
 
 
 def _try_lock(fd: int, how: int) -> bool:
@@ -182,7 +175,7 @@ def _is_held(path: Path) -> bool:
     try:
         return not _try_lock(fd, fcntl.LOCK_EX)
     finally:
-        _release(fd)
+        release(fd)
 
 
 def _close_inherited() -> None:

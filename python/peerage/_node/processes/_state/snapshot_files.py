@@ -231,7 +231,7 @@ class SnapshotFiles:
             yield PartialSnapshot(path, final, fd, self.is_durable)
         finally:
             path.unlink(missing_ok=True)
-            _release(fd)
+            release(fd)
 
     def open_log(self) -> int:
         """Open the file for the writes that follow a snapshot. The host's processes share that file."""
@@ -329,12 +329,13 @@ def _locked(path: Path, exclusively: bool) -> Iterator[int]:
             fcntl.flock(fd, fcntl.LOCK_UN)
         yield fd
     finally:
-        _release(fd)
+        release(fd)
 
 
-def _release(fd: int) -> None:
+def release(fd: int) -> None:
     """Unlock and close a file. Closing is not enough, because a forked child may share the lock."""
-    fcntl.flock(fd, fcntl.LOCK_UN)
+    with contextlib.suppress(OSError):
+        fcntl.flock(fd, fcntl.LOCK_UN)
     os.close(fd)
 
 

@@ -247,19 +247,20 @@ class WarmRestart:
             return
         self._notice_stop()
         with self._lock:
-            if self._state is not State.STOPPED:
-                self._postpone_sigterm()
-                self._choice.renew(has_journal=bool(self._journal))
-            if self._state is not State.STOPPED and (places := self._places()):
+            if self._is_stopped():
+                return
+            self._postpone_sigterm()
+            self._choice.renew(has_journal=bool(self._journal))
+            if places := self._places():
                 self._roster.make()
                 self._keep_journal(places[0])
                 self._show_life()
-            if self._state is not State.STOPPED and self._host_files:
+            if self._host_files:
                 self._host_files.expire()
                 self._host_files.save_listed()
-            if self._state is not State.STOPPED and self._choice.site:
+            if self._choice.site:
                 self._choice.site.set_claimed(self._custody().has_access or not is_apart(self._native))
-            if self._state is not State.STOPPED and self.is_due():
+            if self.is_due():
                 with self._keeper.kept():
                     self._claim_all()
 
