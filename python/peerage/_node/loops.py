@@ -26,7 +26,7 @@ class Loops:
 
     def reset(self) -> None:
         """As before the first start: after a fork, and when the node is opened again."""
-        self._first: Callable[[], Any] = _nothing
+        self._first: Callable[[], Any] = lambda: None
         self.first_is_temporary = False
         self._background: weakref.WeakSet[asyncio.Task[Any]] = weakref.WeakSet()
 
@@ -61,7 +61,7 @@ class Loops:
         return None if self.first_is_temporary else self.first()
 
     def forget_first(self) -> None:
-        self._first = _nothing
+        self._first = lambda: None
 
     def drop(self, loop: Any) -> None:
         """After close: tell this loop's waiters, then leave the loop alone."""
@@ -130,7 +130,3 @@ def weakly(method: Any) -> Callable[..., Any]:
         return found(*args)
 
     return call
-
-
-def _nothing() -> None:
-    return None

@@ -94,10 +94,9 @@ def request(
 def pieces_at(node: Node, place: Place) -> Pieces | None:
     """Return the pieces that a key's manifest names, or None if the key has no value or a whole one."""
     found = node.ask_manifest(*request(*place, STALE | SKIP_LOADS))
-    with contextlib.suppress(ValueError):
-        if type(found) is not Manifest:
-            return None
-        return Pieces.of(found)
+    if type(found) is Manifest:
+        with contextlib.suppress(ValueError):
+            return Pieces.of(found)
     return None
 
 

@@ -39,7 +39,7 @@ class Threads:
 
     def start(self) -> None:
         with self._lock:
-            self._add("callbacks", _run_callbacks, self._each_second, self._notice)
+            self._add("callbacks", self._run_callbacks)
 
     def add_loader(self) -> None:
         """Start another loader thread, unless there are enough. Called when loads wait for one."""
@@ -47,11 +47,7 @@ class Threads:
             self._started[:] = [t for t in self._started if t.is_alive()]
             loaders = sum(t.name == "peerage-loader" for t in self._started)
             if self._started and loaders < self._node.size_pool(self._loaders_max):
-                self._add("loader", _load, self._run_load)
-
-    def _each_second(self) -> None:
-        self._tick()
-        self._tend_pieces()
+                self._add("loader", self._load)
 
     def _tend_pieces(self) -> None:
         """Delete the pieces of large values that have gone, and read those whose joined copies were hit. That waits for
@@ -66,13 +62,13 @@ class Threads:
             with self._lock:
                 self._started[:] = [t for t in self._started if t.is_alive()]
                 if self._started and dropped:
-                    self._add("pieces", free_dropped, dropped)
+                    self._add("pieces", free_dropped, self._node, dropped)
                 if self._started and due:
-                    self._add("pieces", read_again, due)
+                    self._add("pieces", read_again, self._node, due)
 
     def _add(self, name: str, target: Callable[..., None], *arguments: object) -> None:
         try:
-            self._started.append(greenlets.start_thread(name, target, self._node, *arguments))
+            self._started.append(greenlets.start_thread(name, target, *arguments))
         except RuntimeError as error:   # too many threads, or the interpreter ends
             log.warning("can't start the thread peerage-%s: %s", name, error)
 
@@ -86,27 +82,24 @@ class Threads:
             if thread is not threading.current_thread():
                 thread.join(max(0.0, until - time.monotonic()))
 
-
-def _run_callbacks(
-    node: Node, tick: Callable[[], None], notice: Callable[[int, int, str, Asker], None]
-) -> None:
-    while True:
-        try:
-            said = node.next_notice(FREE_MS)
-            if said is not None:
-                notice(*said)
-            tick()
-        except ClosedError:
-            return
-        except BaseException:       # without this thread, there would be no more log lines and callbacks
-            log.exception("an error on the callback thread")
-
-
-def _load(node: Node, run_load: Callable[[Load], None]) -> None:
-    with contextlib.suppress(ClosedError):
-        while (load := node.take(IDLE_MS)) is not None:
+    def _run_callbacks(self) -> None:
+        while True:
             try:
-                run_load(load)
-            except ClosedError:         # its owner is gone
-                node.lose(load.load_id)
-                raise
+                said = self._node.next_notice(FREE_MS)
+                if said is not None:
+                    self._notice(*said)
+                self._tick()
+                self._tend_pieces()
+            except ClosedError:
+                return
+            except BaseException:       # without this thread, there would be no more log lines and callbacks
+                log.exception("an error on the callback thread")
+
+    def _load(self) -> None:
+        with contextlib.suppress(ClosedError):
+            while (load := self._node.take(IDLE_MS)) is not None:
+                try:
+                    self._run_load(load)
+                except ClosedError:         # its owner is gone
+                    self._node.lose(load.load_id)
+                    raise

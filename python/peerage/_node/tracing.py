@@ -77,16 +77,13 @@ def within_trace(context: bytes) -> contextlib.AbstractContextManager[Any]:
     return span
 
 
-def _names(usage: Named) -> dict[str, str]:
-    found = {"peerage.cache": usage.cache, "code.function.name": usage.function}
-    return {name: value for name, value in found.items() if value}
-
-
 class _Span:
     """Starts a span, for `with`. If its exception shows credentials, the span records that exception without them."""
 
     def __init__(self, name: str, usage: Named, **options: Any) -> None:
-        self._block = tracer.start_as_current_span(name, attributes=_names(usage), **options)
+        names = {"peerage.cache": usage.cache, "code.function.name": usage.function}
+        attributes = {key: value for key, value in names.items() if value}
+        self._block = tracer.start_as_current_span(name, attributes=attributes, **options)
 
     def __enter__(self) -> Any:
         self._span = self._block.__enter__()

@@ -169,13 +169,10 @@ class Usage:
         self.waited -= 1
         self.answers["load"] -= 1
 
-    def count_failed_run(self, kind: type[BaseException] | str, at: float) -> None:
-        """Count a run that has failed with this class of exception or this status, at a time of `time.monotonic`."""
-        self.failed += 1
-        self.note_failure(kind, at)
-
     def note_failure(self, kind: type[BaseException] | str, at: float) -> None:
-        """Note a failure for the question whether the function fails now, without counting a run."""
+        """Note a failure for the question whether the function fails now, without counting a run.
+
+        `kind` is the class of its exception or its status, and `at` is a time of `time.monotonic`."""
         self.failed_in_a_row += 1
         from .._errors.throttled import ThrottledError
 
@@ -184,11 +181,6 @@ class Usage:
         else:
             self.last_fault = kind, at
         self.last_failure = kind, at
-
-    def note_success(self, began_at: float, ended_at: float) -> None:
-        self.last_success = began_at
-        self.last_good_end = ended_at
-        self.failed_in_a_row = 0
 
     def note_stale(self, key: bytes, age_s: float, negative_ms: int) -> None:
         """Note that callers get a stale result of this age, because a run has failed (_monitoring/diagnosis/failures.py)."""
@@ -274,9 +266,12 @@ class Run:
             if outcome is Outcome.ANSWER:
                 kind = error = trace = None
             elif isinstance(error, Exception) or outcome is Outcome.ABORT:
-                usage.count_failed_run(type(error), self.since + took)
+                usage.failed += 1
+                usage.note_failure(type(error), self.since + took)
         if error is None:
-            usage.note_success(self.since, self.since + took)
+            usage.last_success = self.since
+            usage.last_good_end = self.since + took
+            usage.failed_in_a_row = 0
         if self._span is not None:
             self._span.__exit__(kind, error, trace)
 
