@@ -72,7 +72,7 @@ class Autostart:
         if has_jobs:
             _exits.expect_jobs()
         server = embedding_server()
-        if (self._watcher and not self._is_joining) or (server and not server.has_threads()) or _is_before_server():
+        if (self._watcher and not self._is_joining) or (server and server.why_threads_stall()) or _is_before_server():
             return
         process = recognise()
         if server and not server.allows_autostart(process):

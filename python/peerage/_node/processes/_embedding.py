@@ -5,6 +5,8 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable
 
+from ..._base.warn_once import warn_once
+from ..._native import UnsupportedError
 from ._refusal import as_part_of_start
 from ._servers import embedding_server
 from ._servers.base import EmbeddingAdapter
@@ -23,6 +25,11 @@ def _patch_once(server: EmbeddingAdapter, leave: Callable[[], None], start: Call
 
 
 def check_threads(*, are_needed: bool) -> None:
-    """Warn if the server lets Python's threads stall, and raise UnsupportedError if they are needed."""
-    if server := embedding_server():
-        server.check_threads(are_needed=are_needed)
+    """Warn if the server lets Python's threads stall, and raise UnsupportedError if they are needed.
+
+    A cache works without them, but logs and frees memory late."""
+    server = embedding_server()
+    if server and (problem := server.why_threads_stall()):
+        if are_needed:
+            raise UnsupportedError(problem)
+        warn_once(problem)

@@ -221,16 +221,13 @@ class EmbeddingAdapter(ServerAdapter):
         """Return the Unix time at which the master has started Python, or None if each worker starts it."""
         return None
 
-    def has_threads(self) -> bool:
-        """Return whether Python's threads also run between requests."""
-        return True
+    def why_threads_stall(self) -> str | None:
+        """Return why Python's threads don't run between requests, with the fix, or None if they do."""
+        return None
 
     def allows_autostart(self, process: ServerProcess) -> bool:
         """Return whether a thread may wait in this process to start the nodes."""
         return True
-
-    def check_threads(self, *, are_needed: bool) -> None:
-        """Warn if the server lets Python's threads stall, and raise UnsupportedError if they are needed."""
 
     def patch_fork(self, leave: Callable[[], None], start: Callable[[], None]) -> None:
         """In the master, call `leave` before each fork, and `start` in each new worker."""

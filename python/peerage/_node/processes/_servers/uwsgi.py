@@ -22,7 +22,6 @@ from typing import Any
 from .... import _native
 from ...._base import greenlets
 from ...._base.patches import install
-from ...._base.warn_once import warn_once
 from .._masters import start_time
 from .base import EmbeddingAdapter, Frames, Grace, ServerProcess, ShutdownListener, grace_before_kill, kill_master
 from .names import attribute
@@ -62,19 +61,12 @@ class Uwsgi(EmbeddingAdapter):
     def inherited_modules(self, frames: Frames) -> set[str] | None:
         return set() if self.is_running() and (_has_option("lazy-apps") or _has_option("lazy")) else None
 
-    def has_threads(self) -> bool:
-        return bool(_module().has_threads)
+    def why_threads_stall(self) -> str | None:
+        return None if _module().has_threads else NO_THREADS
 
     def allows_autostart(self, process: ServerProcess) -> bool:
         """Return True only in a worker. The master must have no thread when it forks."""
         return process.kind == "worker"
-
-    def check_threads(self, *, are_needed: bool) -> None:
-        """Check `--enable-threads`. A cache works without Python's threads, but logs and frees memory late."""
-        if not self.has_threads():
-            if are_needed:
-                raise _native.UnsupportedError(NO_THREADS)
-            warn_once(NO_THREADS)
 
     def grace(self, frames: Frames) -> Grace | None:
         if not self.is_running():
