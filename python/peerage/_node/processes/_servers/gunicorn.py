@@ -182,12 +182,10 @@ class Gunicorn(ServerAdapter):
 
     def _is_replaced(self) -> bool:
         """Return whether the master has a full set of younger workers. A reload starts them before it stops the old."""
-        wanted = _setting(self._worker, "workers")
-        if not wanted:
-            return False
+        wanted = as_count(_setting(self._worker, "workers"))
         starts = children_of(os.getppid())
         younger = [pid for pid, start in starts.items() if start > starts.get(os.getpid(), start)]
-        return sum(map(self.is_worker, younger)) >= wanted
+        return 0 < wanted <= sum(map(self.is_worker, younger))
 
     def _master_listens(self) -> bool | None:
         """Return whether the master still has its listeners, or None if /proc does not tell, as with `--user`.
