@@ -85,7 +85,7 @@ class ServerAdapter:
     other_functions: Collection[Location] = ()  # any other functions that the adapter looks for
     optional: Collection[Location] = ()  # the functions above that only some supported versions have
     stop_names: Mapping[Location, Collection[str]] = {}  # per frame, the paths read only at a stop, as "self.alive"
-    stop_checks: Mapping[Location, Callable[[FrameType], bool]] = {}  # each reads from its frame if the server stops
+    stop_checks: Mapping[Location, Callable[[FrameType], bool]] = {}  # per frame, whether its server is stopping
     script_module = ""  # a script that has imported this module may start the server later
     framework_module = ""  # the same for a framework that has no server of its own
     command_module = ""  # this module runs the framework's commands, of which one starts the server
