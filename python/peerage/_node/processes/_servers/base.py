@@ -60,8 +60,6 @@ class ShutdownListener(Hashable, Protocol):
 
     def ending(self) -> contextlib.AbstractContextManager[None]: ...
 
-    def postpone_sigterm(self) -> bool: ...
-
 
 class Heartbeat(Protocol):
     """Detects that the server is about to time this worker out, and can prevent that. Poll it every `poll_s`."""
@@ -87,6 +85,7 @@ class ServerAdapter:
     other_functions: Collection[Location] = ()  # any other functions that the adapter looks for
     optional: Collection[Location] = ()  # the functions above that only some supported versions have
     stop_names: Mapping[Location, Collection[str]] = {}  # per frame, the paths read only at a stop, as "self.alive"
+    stop_checks: Mapping[Location, Callable[[FrameType], bool]] = {}  # per frame, whether its server is stopping
     script_module = ""  # a script that has imported this module may start the server later
     framework_module = ""  # the same for a framework that has no server of its own
     command_module = ""  # this module runs the framework's commands, of which one starts the server
@@ -152,6 +151,9 @@ class ServerAdapter:
 
     def stop_check(self, frames: Frames) -> StopCheck | None:
         """Return a check for whether the server of these frames is stopping, if the program may outlive that server."""
+        for location, is_stopping in self.stop_checks.items():
+            if location in frames:
+                return functools.partial(is_stopping, frames[location])
         return None
 
     def is_pool_stopping(self) -> bool:
@@ -219,16 +221,13 @@ class EmbeddingAdapter(ServerAdapter):
         """Return the Unix time at which the master has started Python, or None if each worker starts it."""
         return None
 
-    def has_threads(self) -> bool:
-        """Return whether Python's threads also run between requests."""
-        return True
+    def why_threads_stall(self) -> str | None:
+        """Return why Python's threads don't run between requests, with the fix, or None if they do."""
+        return None
 
     def allows_autostart(self, process: ServerProcess) -> bool:
         """Return whether a thread may wait in this process to start the nodes."""
         return True
-
-    def check_threads(self, *, are_needed: bool) -> None:
-        """Warn if the server lets Python's threads stall, and raise UnsupportedError if they are needed."""
 
     def patch_fork(self, leave: Callable[[], None], start: Callable[[], None]) -> None:
         """In the master, call `leave` before each fork, and `start` in each new worker."""

@@ -22,7 +22,7 @@ from typing import Any
 from .... import _native
 from ...._base import greenlets
 from ...._base.patches import install
-from ...._base.warn_once import warn_once
+from .._masters import start_time
 from .base import EmbeddingAdapter, Frames, Grace, ServerProcess, ShutdownListener, grace_before_kill, kill_master
 from .names import attribute
 
@@ -56,26 +56,17 @@ class Uwsgi(EmbeddingAdapter):
 
     def interpreter_start(self) -> float:
         """Return the start time, which uWSGI gives only in whole seconds. A reload re-executes uWSGI in its process."""
-        from .._start_times import start_time
-
         return max(float(_module().started_on), start_time(_first_pid()) or 0.0)
 
     def inherited_modules(self, frames: Frames) -> set[str] | None:
         return set() if self.is_running() and (_has_option("lazy-apps") or _has_option("lazy")) else None
 
-    def has_threads(self) -> bool:
-        return bool(_module().has_threads)
+    def why_threads_stall(self) -> str | None:
+        return None if _module().has_threads else NO_THREADS
 
     def allows_autostart(self, process: ServerProcess) -> bool:
         """Return True only in a worker. The master must have no thread when it forks."""
         return process.kind == "worker"
-
-    def check_threads(self, *, are_needed: bool) -> None:
-        """Check `--enable-threads`. A cache works without Python's threads, but logs and frees memory late."""
-        if not self.has_threads():
-            if are_needed:
-                raise _native.UnsupportedError(NO_THREADS)
-            warn_once(NO_THREADS)
 
     def grace(self, frames: Frames) -> Grace | None:
         if not self.is_running():
@@ -106,7 +97,22 @@ class Uwsgi(EmbeddingAdapter):
         return None
 
     def patch_fork(self, leave: Callable[[], None], start: Callable[[], None]) -> None:
-        _guard_forks(leave, start)
+        if not _is_master():
+            return
+        _start_after_fork(start)  # a single process does not fork, and pyuwsgi forks unnoticed
+
+        def before_fork() -> None:
+            if os.getpid() == _master_pid():
+                _start_after_fork(start)
+                if _module().masterpid():  # else this process goes on as the first worker
+                    leave()
+
+        with install("uwsgi.fork"):
+            if _has_option("py-call-uwsgi-fork-hooks"):
+                # `os.fork` has a calling frame. The application may fork while it loads, and keeps its nodes then.
+                os.register_at_fork(before=lambda: None if sys._getframe().f_back else before_fork())
+            else:
+                _native.Node.guard_forks(before_fork)
 
     def patch_exit(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if not self.is_running():
@@ -167,26 +173,6 @@ class Harakiri:
 
 
 # -- forking ---------------------------------------------------------------------------------------------
-
-
-@functools.cache
-def _guard_forks(leave: Callable[[], None], start: Callable[[], None]) -> None:
-    if not _is_master():
-        return
-    _start_after_fork(start)  # a single process does not fork, and pyuwsgi forks unnoticed
-
-    def before_fork() -> None:
-        if os.getpid() == _master_pid():
-            _start_after_fork(start)
-            if _module().masterpid():  # else this process goes on as the first worker
-                leave()
-
-    with install("uwsgi.fork"):
-        if _has_option("py-call-uwsgi-fork-hooks"):
-            # `os.fork` has a calling frame. The application may fork while it loads, and keeps its nodes then.
-            os.register_at_fork(before=lambda: None if sys._getframe().f_back else before_fork())
-        else:
-            _native.Node.guard_forks(before_fork)
 
 
 def _start_after_fork(start: Callable[[], None]) -> None:
