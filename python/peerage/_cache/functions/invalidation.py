@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Iterable
+from dataclasses import dataclass
 from typing import Any
 
 from ..._keys.call_keys import Arguments, Call, Signature
@@ -24,36 +25,27 @@ from .twins import Twins
 from .version_lists import Versions, is_by_tag, mark_of
 
 
+@dataclass(eq=False, repr=False)
 class Invalidator:
-    def __init__(
-        self,
-        node: Node,
-        terms: Terms,
-        signature: Signature,
-        readings: Readings,
-        versions: Versions,
-        twins: Twins | None,
-    ) -> None:
-        self._node = node
-        self._terms = terms
-        self._names = terms.names
-        self._signature = signature
-        self._readings = readings
-        self._versions = versions
-        self._twins = twins
+    _node: Node
+    _terms: Terms
+    _signature: Signature
+    _readings: Readings
+    _versions: Versions
+    _twins: Twins | None
 
     def of_twins(self, calls: list[Arguments]) -> list[Change]:
         """Return the changes that delete these calls of a function without a unique name, in every process."""
         if self._twins is None or not self._twins.may_exist:
             return []
         texts = [self._signature.arguments_text(*meant) for call in calls for meant in self._readings.calls(*call)]
-        return [Change.mark(self._names.tag(tag)) for tag in dict.fromkeys(map(self._twins.tag_of_call, texts))]
+        return [Change.mark(self._terms.names.tag(tag)) for tag in dict.fromkeys(map(self._twins.tag_of_call, texts))]
 
     def _of_all(self, others: list[bytes]) -> list[Change]:
         """Return the changes that delete all results of the function."""
         changes = list(map(mark_of, (self._versions.prefix, *others)))
         if self._twins is not None and self._twins.may_exist:
-            changes.append(Change.mark(self._names.tag(self._twins.tag_of_all)))
+            changes.append(Change.mark(self._terms.names.tag(self._twins.tag_of_all)))
         return changes
 
     def keys(self, args: tuple[Any, ...], kwargs: dict[str, Any], others: Iterable[bytes]) -> list[Key]:
@@ -67,8 +59,9 @@ class Invalidator:
 
     def _under(self, others: Iterable[bytes]) -> list[tuple[Signature, Names]]:
         """Return the signature and the names of this version, and of the versions with these prefixes."""
-        earlier = [(self._signature.under(prefix), self._names.under(prefix.partition(b":")[0])) for prefix in others]
-        return [(self._signature, self._names), *earlier]
+        names = self._terms.names
+        earlier = [(self._signature.under(prefix), names.under(prefix.partition(b":")[0])) for prefix in others]
+        return [(self._signature, names), *earlier]
 
     def _record_rows(self, calls: list[Arguments]) -> list[tuple[Any, RecordModel]]:
         """Return the arguments that are both rows and records, each with its Model."""

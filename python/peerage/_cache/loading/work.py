@@ -5,10 +5,12 @@ from __future__ import annotations
 import contextlib
 import inspect
 from collections.abc import Callable, Mapping, Sequence, Set
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from ..._base.interruptions import is_own_cancellation
 from ..._native import Hit, Node
+from ..._node.usage import Outcome
 from ..._node.writes import Place
 from .. import seams
 from ..dependent.runs import Run, enclosing
@@ -21,6 +23,7 @@ if TYPE_CHECKING:
 NOTHING = contextlib.nullcontext()
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Work(Judge):
     """Holds one call of a function, and the options (`terms`) for its result.
 
@@ -28,68 +31,33 @@ class Work(Judge):
     each such run.
     """
 
-    __slots__ = (
-        "function",
-        "args",
-        "kwargs",
-        "loader",
-        "at_owner",
-        "around",
-        "around_timeout_s",
-        "tags",
-        "place",
-        "is_refresh",
-        "is_awaited",
-        "is_private",
-        "inputs",
-        "is_result",
-        "outer",
-        "has_raised",
-        "is_for_others",
-        "is_refused",
-        "databases",
-        "screen",
-        "is_overtaken",
-    )
-
-    def __init__(
-        self,
-        terms: Terms,
-        function: Callable[..., Any],
-        args: tuple[Any, ...] = (),
-        kwargs: Mapping[str, Any] | None = None,
-        loader: bytes = b"",
-        at_owner: bool = False,
-        around: Callable[[], Any] | None = None,
-        tags: Sequence[str] = (),
-        place: Place = (b"", b""),
-    ) -> None:
-        self.terms = terms  # this inlines `Judge.__init__`, because a call would slow each miss down
-        self.is_own_abort = is_own_cancellation
-        self._last = None
-        self.function = function
-        self.args = args
-        self.kwargs = kwargs or {}
-        self.loader = loader
-        self.at_owner = at_owner
-        self.around = around
-        self.around_timeout_s = 0.0  # the function's load_timeout, if the application has given it an `around`
-        self.tags = tags
-        self.place = place
-        self.is_refresh = False
-        self.is_awaited = False  # the caller has more to do after the run, so it waits beyond its `timeout`
-        self.has_raised = False
-        self.is_refused = False  # the run has used an input that the key lacks, so no other caller may get the result
-        self.is_for_others = False  # the function runs at the owner, without a local caller
-        self.is_result = True  # False if an integration loads the value for itself, so that no run depends on it
-        self.outer: Run | None = None  # the run that has made this call
-        self.is_private = False  # only the caller's transactions have got the run's result
-        # If the key can't name the caller's databases, these hold their addresses and a filter for other results.
-        self.databases: Set[str] | None = None
-        self.screen: Callable[[Receiver | None], Receiver] | None = None
-        self.inputs: seams.Inputs | None = None  # the arguments that may be older than its run
-        # If the result is older than its load, this says by place, tags and load id whether the result is outdated.
-        self.is_overtaken: Callable[[Place, bytes, int], bool] | None = None
+    terms: Terms
+    function: Callable[..., Any]
+    args: tuple[Any, ...] = ()
+    kwargs: Mapping[str, Any] = field(default_factory=dict)
+    loader: bytes = b""
+    at_owner: bool = False
+    around: Callable[[], Any] | None = None
+    tags: Sequence[str] = ()
+    place: Place = (b"", b"")
+    around_timeout_s: float = 0.0  # the function's load_timeout, if the application has given it an `around`
+    is_refresh: bool = False
+    is_awaited: bool = False  # the caller has more to do after the run, so it waits beyond its `timeout`
+    has_raised: bool = False
+    is_refused: bool = False  # the run has used an input that the key lacks, so no other caller may get the result
+    is_for_others: bool = False  # the function runs at the owner, without a local caller
+    is_result: bool = True  # False if an integration loads the value for itself, so that no run depends on it
+    outer: Run | None = None  # the run that has made this call
+    is_private: bool = False  # only the caller's transactions have got the run's result
+    # If the key can't name the caller's databases, these hold their addresses and a filter for other results.
+    databases: Set[str] | None = None
+    screen: Callable[[Receiver | None], Receiver] | None = None
+    inputs: seams.Inputs | None = None  # the arguments that may be older than its run
+    # If the result is older than its load, this says by place, tags and load id whether the result is outdated.
+    is_overtaken: Callable[[Place, bytes, int], bool] | None = None
+    # These repeat the fields of `Judge`, because a call of its `__init__` would slow each miss down.
+    is_own_abort: Callable[[BaseException], bool] = is_own_cancellation
+    _last: tuple[int, Outcome] | None = None
 
     def count_unshared(self, *, held: bool) -> None:
         """Count a run without a load, of which no owner knows. A `held` run is only for the caller's transactions."""
