@@ -16,7 +16,7 @@ from ..._node.node import Node
 from ..._node.writes import Change, Report, Verb
 from .. import deletions as deletions
 from .. import seams
-from ..asking import ainvalidate, change, invalidate
+from ..asking import change
 from ..isolation import own_invalidations
 from ..loading.callers import Caller
 from ..terms import Terms
@@ -41,7 +41,7 @@ class Invalidator:
         texts = [self._signature.arguments_text(*meant) for call in calls for meant in self._readings.calls(*call)]
         return [Change.mark(self._terms.names.tag(tag)) for tag in dict.fromkeys(map(self._twins.tag_of_call, texts))]
 
-    def _of_all(self, others: list[bytes]) -> list[Change]:
+    def of_all(self, others: list[bytes]) -> list[Change]:
         """Return the changes that delete all results of the function."""
         changes = list(map(mark_of, (self._versions.prefix, *others)))
         if self._twins is not None and self._twins.may_exist:
@@ -80,43 +80,24 @@ class Invalidator:
         changes = deletions.of_keys(key for call in calls for key in self.keys(*call, others))
         changes += self.of_twins(calls)
         if any(self._signature.omits_proxy(*call) or self._readings.is_ambiguous(*call) for call in calls):
-            return self._widened(changes, others)
+            return changes + self.of_all(others)
         records = self._record_rows(calls)
         if not records:
             return changes
-        changes += map(
-            Change.mark,
-            dict.fromkeys(
-                names.tag(tag)
-                for call in calls
-                for meant in self._readings.calls(*call)
-                for signature, names in self._under(others)
-                for tag in signature.row_tags(*meant)
-            ),
-        )
+        row_tags = [
+            names.tag(tag)
+            for call in calls
+            for meant in self._readings.calls(*call)
+            for signature, names in self._under(others)
+            for tag in signature.row_tags(*meant)
+        ]
+        changes += map(Change.mark, dict.fromkeys(row_tags))
         lacking = [(row, model) for row, model in records if rows.current.lacks_fields(row)]
         # Redis may hold results of 0.6.0, which lack the tag.
         is_relied_on = self._node.has_redis and not all(model.would_flush(row) for row, model in lacking)
         if is_relied_on or not self._signature.has_room_for_row_tag:
-            return self._widened(changes, others)
+            return changes + self.of_all(others)
         return changes
-
-    def _widened(self, changes: list[Change], others: list[bytes]) -> list[Change]:
-        """Return these changes, and those that delete all results of the function."""
-        return [*changes, *self._of_all(others)]
-
-    def delete(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Report:
-        return invalidate(self._node, self._terms, self.changes([(args, kwargs)], self._versions.others())).report
-
-    async def adelete(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Report:
-        changes = self.changes([(args, kwargs)], await self._versions.aothers())
-        return (await ainvalidate(self._node, self._terms, changes)).report
-
-    def delete_all(self) -> Report:
-        return invalidate(self._node, self._terms, self._of_all(self._versions.others())).report
-
-    async def adelete_all(self) -> Report:
-        return (await ainvalidate(self._node, self._terms, self._of_all(await self._versions.aothers()))).report
 
     async def change(self, caller: Caller, changes: list[Change]) -> None:
         """Carry out the changes of a refresh, and record them as the caller's own invalidations."""
@@ -129,7 +110,8 @@ class Invalidator:
         """Drop the copies of `key` from before its refresh. Errors are ignored, because the caller has its result."""
         with contextlib.suppress(Error):
             if self._node.enabled:
-                await self.change(caller, [_renewal(key, begun)])
+                age_ms = round((time.monotonic() - begun) * 1000)
+                await self.change(caller, [Change(Verb.RENEW, [(key, key.channel)], amount=age_ms)])
             elif self._node.has_redis and not is_kept:  # Redis may still have the older result
                 await self.change(caller, [Change(Verb.DELETE, [(key, key.channel)])])
 
@@ -137,14 +119,9 @@ class Invalidator:
         """Finish a refresh by dropping the call's results under other versions. Ignore errors."""
         with contextlib.suppress(Error):
             # A key that varies is deleted by its group, which may hold the new result.
-            await self.change(
-                caller,
-                deletions.of_keys(
-                    outdated
-                    for outdated in await self._outdated_by_refresh(caller, call)
-                    if _deleted_by(outdated) != _deleted_by(key)
-                ),
-            )
+            outdated = await self._outdated_by_refresh(caller, call)
+            others = [other for other in outdated if _deleted_by(other) != _deleted_by(key)]
+            await self.change(caller, deletions.of_keys(others))
 
     async def end_private_refresh(self, caller: Caller, call: Call) -> None:
         """Finish a refresh whose result only a transaction has, by deleting the old result."""
@@ -182,10 +159,6 @@ def _key_of(signature: Signature, call: Arguments, names: Names) -> Key:
 
 def _deleted_by(key: Key) -> object:
     return deletions.group_of(key) if key.varies else key
-
-
-def _renewal(key: Key, begun: float) -> Change:
-    return Change(Verb.RENEW, [(key, key.channel)], amount=round((time.monotonic() - begun) * 1000))
 
 
 def drop_all(node: Node, versions: Versions) -> Report:
