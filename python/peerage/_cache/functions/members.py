@@ -8,7 +8,6 @@ from types import MethodType
 from typing import Any
 
 from .likeness import passing_for
-from .peeking import is_programs_own
 
 METHODS_OF_A_CALL = "key", "lookup", "peek", "refresh", "invalidate", "ainvalidate"
 OUTDATING = "refresh", "invalidate", "ainvalidate"
@@ -54,7 +53,7 @@ class BoundFunction:
         found = getattr(self.__func__, name)
         if name == "__wrapped__":  # from which `inspect.signature` reads the parameters
             return MethodType(found, self.__self__)
-        if name in METHODS_OF_A_CALL and not is_programs_own(name, found):
+        if name in METHODS_OF_A_CALL:
             # A mock with autospec copies only real methods, and `copy` looks one up by its name on its `__self__`.
             operation = _Operation(found)
             vars(operation).update(__name__=name, __doc__=found.__doc__)
@@ -140,8 +139,6 @@ def cache_property(given: Any, decorate: Callable[[Any], Any]) -> Any:
     else:
         other = type(given)(getter)
     for name in getter.definition.methods:
-        if hasattr(other, name) and is_programs_own(name, getattr(other, name)):
-            continue
         method = getattr(getter, name)
         setattr(other, name, _forgetting(other, method) if name in OUTDATING else method)
     return other

@@ -2,23 +2,11 @@
 
 from __future__ import annotations
 
-import inspect
-from typing import Any
-
 from ..._keys.call_keys import Call
 from ..._native import NO_WAIT, SKIP_LOADS, STALE, Hit, LoadTimeout, UnreachableError
 from ..dependent import runs
 from ..loading.callers import Caller
 from ..terms import Request, Terms
-
-
-def is_programs_own(name: str, attribute: Any) -> bool:
-    """Return whether a program has set this `peek` on a function. Programs could do so before peerage had one."""
-    return name == "peek" and not (inspect.isroutine(attribute) and _is_ours(attribute))
-
-
-def _is_ours(method: Any) -> bool:
-    return getattr(method, "__module__", "") == "peerage._cache.functions.functions" and method.__name__ == "peek"
 
 
 async def find_stored(caller: Caller, terms: Terms, call: Call) -> Hit | None:
