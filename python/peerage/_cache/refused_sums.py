@@ -14,28 +14,13 @@ from .asking import ask_from_loop
 from .terms import Request, Terms
 
 
-def refuse_dependent(node: Node, terms: Terms, key: str | bytes, place: Place) -> None:
+async def refuse_dependent(node: Node, terms: Terms, key: str | bytes, place: Place, *, is_async: bool) -> None:
     """Raise NumberError if the key has a whole number that is a dependent result."""
-    answer = None
-    with ignoring(Error):
-        answer = node.ready().ask(*_request_for(terms, place))
-    _judge(key, answer)
-
-
-async def arefuse_dependent(node: Node, terms: Terms, key: str | bytes, place: Place) -> None:
-    """`refuse_dependent`, from an event loop."""
-    answer = None
-    with ignoring(Error):
-        answer = await ask_from_loop(node, _request_for(terms, place))
-    _judge(key, answer)
-
-
-def _request_for(terms: Terms, place: Place) -> Request:
     request = Request.of(terms, SKIP_LOADS | NO_WAIT, *place)
-    return request._replace(reading=request.reading | READING_ORIGIN)
-
-
-def _judge(key: str | bytes, answer: object) -> None:
+    request = request._replace(reading=request.reading | READING_ORIGIN)
+    answer = None
+    with ignoring(Error):
+        answer = await ask_from_loop(node, request) if is_async else node.ready().ask(*request)
     if type(answer) is not tuple:  # only an entry comes in a pair with its origin
         return
     hit, origin = answer

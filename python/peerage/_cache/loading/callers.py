@@ -121,7 +121,10 @@ class Caller:
         claims += await _Requests(self.node.native, native.client, event.set, sleep).ask(places, common)
 
     async def lookup(self, terms: Terms, place: Place, flags: int) -> Hit | None:
-        hit = asking.lookup(self.node, terms, *place, flags)
+        if self.is_async:
+            hit = await asking.alookup(self.node, terms, *place, flags)
+        else:
+            hit = asking.lookup(self.node, terms, *place, flags)
         if type(hit) is not Hit:
             return None
         return hit
@@ -146,12 +149,6 @@ class TaskCaller(Caller):
         event = asyncio.Event()
         batch = _Requests(self.node.native, client, event.set, lambda seconds: next_change(event, seconds))
         claims += await batch.ask(places, common)
-
-    async def lookup(self, terms: Terms, place: Place, flags: int) -> Hit | None:
-        hit = await asking.alookup(self.node, terms, *place, flags)
-        if type(hit) is not Hit:
-            return None
-        return hit
 
     async def change(self, *changes: Change) -> Outcome:
         return await asking.achange(self.node, *changes)
