@@ -24,10 +24,6 @@ from .work import NOTHING, Work
 class RunningApart(Running):
     """A run for which nobody may be waiting. If a stored result hides its failure, only the log can show that."""
 
-    @property
-    def has_caller(self) -> bool:
-        return not self.work.is_for_others
-
     async def fail(self, error: BaseException, outcome: Outcome, *, is_ambiguous: bool = False) -> None:
         if self.loads and outcome in (Outcome.FAILURE, Outcome.ABORT):
             log_if_hidden(self.node, self.loads[KEY], self.terms.function_name, error)
@@ -102,27 +98,23 @@ def _trace_of(load: Load) -> bytes:
     return load.trace if any(load.trace) else trace_here()
 
 
-def task_apart(node: Node, work: Work, load: Load, *, for_others: bool = False) -> asyncio.Task[Hit | None]:
-    """Start an async function as a task of the running loop. The task continues if its caller stops waiting."""
+def task_apart(node: Node, work: Work, load: Load) -> asyncio.Task[Hit | None]:
+    """Start an async function as a task of the running loop. The task continues if its caller stops waiting.
+
+    If the work `is_for_others`, no task awaits it, so its exception only goes to the waiting callers."""
     running = RunningApart(node.native, work, is_async=True)
     running.take(KEY, load)
     aborts = TaskAborts(node, work.terms.usage)
     work.is_own_abort = aborts.is_own
-    task = contextvars.Context().run(
-        asyncio.create_task, _arun_at(load.trace if for_others else _trace_of(load), running, load, for_others)
-    )
+    trace = load.trace if work.is_for_others else _trace_of(load)
+    task = contextvars.Context().run(asyncio.create_task, _arun_at(trace, running, load))
     task.add_done_callback(lambda _: running.give_up())  # the task may be cancelled before its first step
     if aborts.witness is not None:
         task.add_done_callback(aborts.witness.cancel)
     return task
 
 
-def task_for_others(node: Node, work: Work, load: Load) -> asyncio.Task[Hit | None]:
-    """Start an async function that no task awaits. Its exception goes to the waiting callers, and is not raised."""
-    return task_apart(node, work, load, for_others=True)
-
-
-async def _arun_at(trace: bytes, running: Running, load: Load, for_others: bool) -> Hit | None:
+async def _arun_at(trace: bytes, running: Running, load: Load) -> Hit | None:
     try:
         with within_trace(trace):
             if not jobs.current.may_have_connections():
@@ -133,6 +125,6 @@ async def _arun_at(trace: bytes, running: Running, load: Load, for_others: bool)
     except BaseException as error:
         outcome = running.work.outcome_of(error)
         await running.fail(error, outcome)  # in case the error was raised before the run began
-        if not for_others or outcome is Outcome.CANCELLED:
+        if running.has_caller or outcome is Outcome.CANCELLED:
             raise
         return None
