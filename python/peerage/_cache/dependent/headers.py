@@ -43,6 +43,8 @@ class Header(NamedTuple):
 
     def wrap_error(self, encoded: bytes, ttl_ms: int) -> tuple[bytes, int]:
         """Return an encoded exception with the header in front, and how long it may be kept."""
+        if not self.names:
+            return encoded, ttl_ms
         return self._before(ERROR_TYPE, encoded), self.limit(ttl_ms)
 
     def _before(self, value_type: int, content: bytes) -> bytes:

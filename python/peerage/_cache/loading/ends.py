@@ -10,7 +10,7 @@ from ..._base import greenlets
 from ..._errors import errors
 from ..._native import HAS_RESULT, LOADS, PASS_TYPE, WHOLE_BYTES_MAX, Error, Load, Node
 from ..._node.writes import CHANGES_AT_ONCE, Place
-from ..dependent.headers import Header, HeldHeader
+from ..dependent.headers import NO_HEADER, HeldHeader
 from ..isolation.calls import ERROR
 from ..terms import Item, Request, Terms
 from . import outcomes
@@ -50,9 +50,9 @@ def write_pieces(node: Node, terms: Terms, items: list[Item]) -> list[Item]:
     return write_results(node, terms, items)
 
 
-def finish(node: Node, terms: Terms, load_id: int, items: list[Item]) -> None:
-    is_large = needs_pieces(node, items)
-    node.finish(load_id, greenlets.run_blocking(write_pieces, node, terms, items) if is_large else items)
+def with_pieces(node: Node, terms: Terms, items: list[Item]) -> list[Item]:
+    """Return the items, with a manifest in place of each value that is too large to travel whole. It blocks."""
+    return greenlets.run_blocking(write_pieces, node, terms, items) if needs_pieces(node, items) else items
 
 
 def withdraw(node: Node, places: list[Place]) -> None:
@@ -84,22 +84,16 @@ def _load_for_result(node: Node, terms: Terms, place: Place) -> Load | None:
     return load if type(load) is Load else None
 
 
-def share_dependent_late(
-    node: Node, terms: Terms, basis: bytes, held: HeldHeader, place: Place, items: list[Item]
-) -> None:
-    """Share a dependent result that a transaction has held, unless something that it has used has changed since."""
-    if (header := held.release(node, place)) is not None:
-        share_late(node, terms, basis, place, items, header)
-
-
 def share_late(
-    node: Node, terms: Terms, basis: bytes, place: Place, items: list[Item], header: Header | None = None
+    node: Node, terms: Terms, basis: bytes, held: HeldHeader | None, place: Place, items: list[Item]
 ) -> None:
     """Finish a new load with a result that a transaction has held until its commit. It blocks.
 
     Nothing is stored if the key was invalidated since the first load, whose `basis` tells (native/core/cache/basis.c).
+    Neither is a dependent result, whose header is `held`, if something that it has used has changed since.
     """
-    if (load := _load_for_result(node, terms, place)) is None:
+    header = NO_HEADER if held is None else held.release(node, place)
+    if header is None or (load := _load_for_result(node, terms, place)) is None:
         return
     first, *further = (item if node.basis_holds(load.load_id, basis, item.tags) else None for item in items)
     if first is None or first.ttl_ms < 0:
@@ -108,18 +102,12 @@ def share_late(
         if outcomes.is_marked(first.content) or isinstance(errors.rebuild(first.content), terms.expected.classes):
             withdraw(node, [place] if node.has_older(load.load_id) else [])
             node.expect_error(load.load_id)
-        if header:
-            encoded, ttl_ms = header.wrap_error(first.content, first.ttl_ms)
-        else:
-            encoded, ttl_ms = first.content, first.ttl_ms
+        encoded, ttl_ms = header.wrap_error(first.content, first.ttl_ms)
         node.fail(load.load_id, encoded, None, ttl_ms, first.tags)
     else:
         try:
             good = [first, *(item for item in further if item and item.ttl_ms > 0)]
-            if header:
-                good = list(map(header.wrap, good))
-            if needs_pieces(node, good):
-                good = greenlets.run_blocking(write_pieces, node, terms, good)
+            good = with_pieces(node, terms, list(map(header.wrap, good)))
             if is_unstored(node, good[0]) and node.has_older(load.load_id):
                 withdraw(node, [place])
             node.finish(load.load_id, good)
