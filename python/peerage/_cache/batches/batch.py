@@ -112,14 +112,9 @@ class Batch:
                 pending += self._put_off
                 self._put_off = []
                 if self._has_work():
+                    own = {*attempt.loads, *self._unshared, *attempt.private}
                     with attempt:
-                        await self._run(
-                            [
-                                id_
-                                for id_ in part
-                                if id_ in attempt.loads or id_ in self._unshared or id_ in attempt.private
-                            ]
-                        )
+                        await self._run([id_ for id_ in part if id_ in own])
                     attempt.end_run()
         except BaseException as error:
             if isinstance(error, INTERRUPTIONS):
@@ -334,10 +329,7 @@ class Batch:
         if attempt.outer is not None:
             for id_, entry in made.items():
                 attempt.outer.note_result(*self._described(id_), entry)
-        if self._terms.pickle:
-            with seams.rows.current.together([made[id_] for id_ in ids]):
-                items = self._pack(ids, made)
-        else:
+        with seams.rows.current.together([made[id_] for id_ in ids]) if self._terms.pickle else NOTHING:
             items = self._pack(ids, made)
         if ids and attempt.has_to_ask():
             await attempt.ask_connections()

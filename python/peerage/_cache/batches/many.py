@@ -207,13 +207,9 @@ class ManyDefinition(Definition):
     list_parameter: tuple[str, int | None]
 
     def __init__(self, *arguments: Any, max_ids: int | None = None) -> None:
-        self._max_ids = max_ids
+        self._ids_per_run = max_ids or RUN_IDS_MAX
         super().__init__(*arguments)
         self.readings.list_parameter = self.list_parameter[0]
-
-    @property
-    def _ids_per_run(self) -> int:
-        return self._max_ids or RUN_IDS_MAX
 
     def _prefix(self, names: Names, version: int | str | None) -> bytes:
         """Return the prefix of the function's keys. It differs from that of a `cached` function with the same name."""
