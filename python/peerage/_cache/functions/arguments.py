@@ -16,6 +16,7 @@ from inspect import Parameter
 from typing import Any
 from uuid import UUID
 
+from ..._base.greenlets import setting
 from ..._base.hints import evaluate
 from ..._base.interruptions import ignoring
 from ..._base.signatures import POSITIONAL
@@ -23,6 +24,7 @@ from ..._keys import key_values
 from ..._keys.call_keys import VARIABLE, Arguments, Signature
 from ..._keys.markers import is_marker
 from ..._keys.sources import ANY_SESSION
+from .class_decorators import classes_of
 from .descriptions import UNIONS
 
 log = logging.getLogger("peerage")
@@ -38,11 +40,8 @@ _warns = ContextVar("peerage.warns", default=True)
 @contextlib.contextmanager
 def without_warnings() -> Iterator[None]:
     """Log nothing about the arguments that the `with` block passes, because they are not the application's."""
-    token = _warns.set(False)
-    try:
+    with setting(_warns, False):
         yield
-    finally:
-        _warns.reset(token)
 
 
 class Readings:
@@ -105,8 +104,7 @@ class Readings:
         """
         if not self._class or not args:
             return bool(self._class) and self._positional[0] not in kwargs
-        bases = (*type(args[0]).__mro__, *(args[0].__mro__ if issubclass(type(args[0]), type) else ()))
-        return all(base.__qualname__ != self._class for base in bases)
+        return all(base.__qualname__ != self._class for base in classes_of(args[0]))
 
     def check_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         """Warn if the arguments of a method lack its object. None may be passed for an ignored object."""
@@ -131,17 +129,11 @@ class Readings:
 
     def with_ignored(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
         """Return the call with a stand-in for each missing session or ignored argument, or None if it lacks none."""
-        omitted = self._omitted(args, kwargs)
-        ignored = self._signature.ignored
+        session = self._signature.session
         lacking: dict[str, Any] = {
-            p.name: None if p.name in ("self", "cls") else ANY_SESSION
-            for p in omitted
-            if p.name in ignored and (p.default is p.empty or is_marker(p.default))
-        }
-        lacking |= {
-            p.name: ANY_SESSION
-            for p in omitted
-            if p.name == self._signature.session and (p.default is p.empty or is_marker(p.default))
+            p.name: None if p.name in ("self", "cls") and p.name != session else ANY_SESSION
+            for p in self._omitted(args, kwargs)
+            if p.name in (*self._signature.ignored, session) and (p.default is p.empty or is_marker(p.default))
         }
         if not lacking:
             return None
@@ -165,13 +157,12 @@ class Readings:
         """
         name = self._signature.session
         [parameter] = [p for p in self._parameters if p.name == name]
-        at = None
         if name in self._positional[: len(args)]:
             at = self._positional.index(name)
-        if at is None:
-            given = kwargs.get(name, parameter.default)
-        else:
             given = args[at]
+        else:
+            at = None
+            given = kwargs.get(name, parameter.default)
         if not (given is None or given is parameter.default or self._signature.is_session(name, given)):
             return []
         others = [other for other in (ANY_SESSION, None, parameter.default) if other is not parameter.empty]

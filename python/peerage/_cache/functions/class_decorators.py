@@ -43,7 +43,7 @@ class ClassDecoration:
         if self.member_name and args:
             self._first_types.add(type(args[0]).__qualname__)
             self._takes_second_object |= any(map(self._is_object, args[1:2]))
-            self._bind(_classes_of(args[0]))
+            self._bind(classes_of(args[0]))
 
     def _bind(self, classes: Iterable[type]) -> bool:
         """Make the function's wrappers in these classes bind their object. Return whether there are any."""
@@ -121,7 +121,7 @@ class ClassDecoration:
             len(args) > 1
             and (args[1] is None or self._is_object(args[1]))
             and self._fits(args[1:], kwargs, is_whole=True)
-            and self._bind(_classes_of(args[0]))
+            and self._bind(classes_of(args[0]))
         )
 
     def _may_lack_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
@@ -139,7 +139,7 @@ class ClassDecoration:
         return value is None or self._is_object(value) or annotation in (type(value), name) or name in self._first_types
 
     def _is_object(self, value: object) -> bool:
-        return any(cls.__qualname__ == self._class for cls in _classes_of(value))
+        return any(cls.__qualname__ == self._class for cls in classes_of(value))
 
     def _fits(self, args: tuple[Any, ...], kwargs: dict[str, Any], *, is_whole: bool = False) -> bool:
         signature = inspect.Signature(self._definition.signature.parameters)
@@ -174,7 +174,7 @@ class _ClassBinding(CachedClassMethod):
     """The same for the wrapper of a class method."""
 
 
-def _classes_of(value: object) -> tuple[type, ...]:
+def classes_of(value: object) -> tuple[type, ...]:
     """Return the classes in which a method may be defined that gets this value as its `self` or `cls`."""
     return (*type(value).__mro__, *(value.__mro__ if issubclass(type(value), type) else ()))  # type: ignore[attr-defined]
 
