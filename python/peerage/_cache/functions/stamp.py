@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import logging
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any
 
 from ..._node.node import Node
@@ -18,6 +19,7 @@ log = logging.getLogger("peerage")
 COMPUTED = "<computed>"
 
 
+@dataclass(eq=False, repr=False)
 class Stamp:
     """Registers the code fingerprint (*stamp*) of one function: a digest of its definition, which its results carry.
 
@@ -26,44 +28,36 @@ class Stamp:
     itself says when the results change, so its sources don't count.
     """
 
-    def __init__(
-        self,
-        node: Node,
-        prefix: bytes,
-        function: Callable[..., Any],
-        declared: list[Any] | None,
-        *,
-        is_private: bool,
-        has_version: bool,
-        terms: Terms,
-        risks: Risks,
-    ) -> None:
-        self._node = node
-        self._start = prefix + b":"
-        self._function = function
-        self._declared = declared
+    node: Node
+    prefix: bytes
+    function: Callable[..., Any]
+    declared: list[Any] | None
+    is_private: bool
+    has_version: bool
+    terms: Terms
+    risks: Risks
+
+    def __post_init__(self) -> None:
+        self._start = self.prefix + b":"
         self._origin = None
-        if declared is not None and not has_version:
-            self._origin = origin_of_function(function)
-        self._is_private = is_private
-        self.is_defined = is_private
-        self._terms = terms
-        self._risks = risks
+        if self.declared is not None and not self.has_version:
+            self._origin = origin_of_function(self.function)
+        self.is_defined = self.is_private
         self._has_warned = False
 
     def digest(self) -> int | None:
         self.define()
-        return self._node.stamps.digest_of(self._start)
+        return self.node.stamps.digest_of(self._start)
 
     def omit_computed(self, earlier: Stamp) -> None:
         """Leave out of the definition each option that differs from an earlier decoration of the same code.
 
         Such an option is computed, perhaps for each request, so workers would never agree on it.
         """
-        if self._declared and earlier._declared and _code(self._function) is _code(earlier._function):
-            pairs = zip(self._declared, earlier._declared, strict=True)
-            self._declared = [now if now == before else COMPUTED for now, before in pairs]
-            earlier._declared = self._declared
+        if self.declared and earlier.declared and _code(self.function) is _code(earlier.function):
+            pairs = zip(self.declared, earlier.declared, strict=True)
+            self.declared = [now if now == before else COMPUTED for now, before in pairs]
+            earlier.declared = self.declared
 
     def define(self, *, is_early: bool = False) -> None:
         """Register the definition with the node, unless that is done.
@@ -72,36 +66,36 @@ class Stamp:
         """
         if self.is_defined:
             return
-        self._node.stamps.read_sources_at(self._origin)  # the rest may wait for the first call
+        self.node.stamps.read_sources_at(self._origin)  # the rest may wait for the first call
         description = None
-        if self._declared is not None:
-            returned = describe_returned(self._function, is_early=is_early)
+        if self.declared is not None:
+            returned = describe_returned(self.function, is_early=is_early)
             if returned is None:
                 return
-            description = [*self._declared, returned]
-        if self._terms.dependent:  # this makes owners drop the results that were stored without the option
+            description = [*self.declared, returned]
+        if self.terms.dependent:  # this makes owners drop the results that were stored without the option
             description = ["dependent", description]
-        if self._terms.tables:
-            description = ["tables", list(self._terms.skip_tables), description]
-        if self._risks.names:
-            description = ["risks", self._risks.names, description]
+        if self.terms.tables:
+            description = ["tables", list(self.terms.skip_tables), description]
+        if self.risks.names:
+            description = ["risks", self.risks.names, description]
         cache = self._start.partition(b":")[0]
-        self.is_defined = self._node.stamps.define(cache, self._start, description, self._origin)
+        self.is_defined = self.node.stamps.define(cache, self._start, description, self._origin)
 
     def renew(self) -> None:
         """Register the definition again, or invalidate the results of a private function."""
-        if not self._is_private:
+        if not self.is_private:
             self.is_defined = False
             self.define(is_early=True)
-        elif self._terms.usage.runs:
-            self._node.stamps.invalidate({self._start[:-1].replace(b":", b",")})
+        elif self.terms.usage.runs:
+            self.node.stamps.invalidate({self.prefix.replace(b":", b",")})
 
     def warn_guest(self, label: str) -> None:
         """Warn once if this guest has another definition of the function than the workers.
 
         Workers see other definitions during each deploy, but a guest that sees one has probably missed the deploy.
         """
-        if self._node.is_guest and not self._has_warned and self._node.native.met_other_definition(self._start):
+        if self.node.is_guest and not self._has_warned and self.node.native.met_other_definition(self._start):
             self._has_warned = True
             log.warning(
                 "%s() has another definition here than in the workers, so they share no results. Give this "

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
 from itertools import chain, starmap
 from typing import Any
 
@@ -154,24 +155,18 @@ class TaskCaller(Caller):
         return await asking.achange(self.node, *changes)
 
 
+@dataclass(eq=False, repr=False)
 class _Requests:
     """Sends the requests of one batch through the client of an event loop or hub. `wake` ends a `sleep`."""
 
-    def __init__(
-        self,
-        node: _native.Node,
-        client: LoopClient,
-        wake: Callable[[], None],
-        sleep: Callable[[float], Awaitable[None]],
-    ) -> None:
-        self._node = node
-        self._client = client
-        self.wake = wake
-        self._sleep = sleep
-        self.answers: list[object] = []
-        self.open: set[Any] = set()
-        self.holds_load = False
-        self.error: BaseException | None = None
+    _node: _native.Node
+    _client: LoopClient
+    wake: Callable[[], None]
+    _sleep: Callable[[float], Awaitable[None]]
+    answers: list[object] = field(default_factory=list)
+    open: set[Any] = field(default_factory=set)
+    holds_load: bool = False
+    error: BaseException | None = None
 
     async def ask(self, places: list[Place], common: Request) -> list[object]:
         may_wait = not common.flags & SKIP_LOADS
