@@ -96,7 +96,6 @@ def _as_loaded(field: Any, value: object) -> object:
     with ignoring(Exception):
         if isinstance(value, DATA):
             return field.to_python(value)
-        return value
     return value
 
 

@@ -14,6 +14,7 @@ Every function here blocks its thread.
 
 from __future__ import annotations
 
+import contextlib
 import re
 from typing import Any
 
@@ -156,10 +157,26 @@ def touch(node: Node, change: Change) -> None:
 def read(node: Node, terms: Terms, place: Place, flags: int, hit: Hit) -> Any:
     """Read the value whose manifest is in `hit`. Returns a Hit, or MISS if it can't be decoded here, or None if a piece
     is missing. With LOADS, the manifest is then deleted, so that the next request loads."""
-    try:
-        return _read(node, terms, place, flags, hit)
-    except ClosedError:
-        return None
+    with contextlib.suppress(ClosedError):
+        for _ in range(READS_MAX):
+            try:
+                pieces = Pieces.of(hit.value)
+            except ValueError as error:
+                errors.log_unreadable(place[0], error)
+                return MISS
+            if (content := _fetch(node, pieces, terms)) is not None:
+                return _keep(node, terms, place[0], hit, pieces, content)
+            again = node.ask(*request(*place, flags & STALE | SKIP_LOADS, terms))
+            if type(again) is not Hit:
+                return None
+            if type(again.value) is not Manifest:
+                return again
+            if again.value == hit.value:
+                if flags & LOADS:
+                    _drop_broken(node, place, pieces)
+                return None
+            hit = again
+    return None
 
 
 def read_many(node: Node, terms: Terms, places: dict[Any, Place], found: dict[Any, Any]) -> None:
@@ -173,28 +190,6 @@ def read_many(node: Node, terms: Terms, places: dict[Any, Place], found: dict[An
             found[key] = hit.value
         else:
             del found[key]
-
-
-def _read(node: Node, terms: Terms, place: Place, flags: int, hit: Hit) -> Any:
-    for _ in range(READS_MAX):
-        try:
-            pieces = Pieces.of(hit.value)
-        except ValueError as error:
-            errors.log_unreadable(place[0], error)
-            return MISS
-        if (content := _fetch(node, pieces, terms)) is not None:
-            return _keep(node, terms, place[0], hit, pieces, content)
-        again = node.ask(*request(*place, flags & STALE | SKIP_LOADS, terms))
-        if type(again) is not Hit:
-            return None
-        if type(again.value) is not Manifest:
-            return again
-        if again.value == hit.value:
-            if flags & LOADS:
-                _drop_broken(node, place, pieces)
-            return None
-        hit = again
-    return None
 
 
 def _fetch(node: Node, pieces: Pieces, terms: Terms | None) -> bytes | None:

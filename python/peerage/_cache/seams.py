@@ -213,10 +213,7 @@ class Frameworks(Protocol):
         return False
 
 
-class _NoDatabases(Databases, Transactions, Rows, Sessions): ...
-
-
-class _NoChoice(ChosenDatabases): ...
+class _NoDatabases(Databases, Transactions, Rows, Sessions, ChosenDatabases): ...
 
 
 class _NoFrameworks(Frameworks): ...
@@ -226,5 +223,5 @@ databases: Seam[Databases] = Seam(_NoDatabases())
 transactions: Seam[Transactions] = Seam(_NoDatabases())
 rows: Seam[Rows] = Seam(_NoDatabases())
 sessions: Seam[Sessions] = Seam(_NoDatabases())
-chosen_databases: Seam[ChosenDatabases] = Seam(_NoChoice())
+chosen_databases: Seam[ChosenDatabases] = Seam(_NoDatabases())
 frameworks: Seam[Frameworks] = Seam(_NoFrameworks())

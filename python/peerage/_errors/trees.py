@@ -137,7 +137,8 @@ class _Writer:
             key = value.value if issubclass(cls, enum.Flag) else value.name
             return ["member", cls.__module__, cls.__qualname__, key]
         if issubclass(cls, str):
-            state = [self.write(each, holder, depth + 1) for each in (str.__str__(value), _attributes(value))]
+            attributes = getattr(value, "__dict__", {}) | _members_of(value)
+            state = [self.write(each, holder, depth + 1) for each in (str.__str__(value), attributes)]
             return ["text", cls.__module__, cls.__qualname__, *state]
         try:
             _native.encode([value], False, {}, HTTP_BYTES_MAX)
@@ -149,7 +150,7 @@ class _Writer:
         cls = type(error)
         number = self._number(error)
         self.has_credentials |= quotes_credentials(error)
-        members = {name: getattr(error, name) for name in sorted(classes.members(cls)) if hasattr(error, name)}
+        members = _members_of(error)
         args = members.pop("args")
         state = [self.write(each, error, depth + 1) for each in (args, vars(error), members)]
         return ["exception", number, stored_module(cls), cls.__qualname__, *state]
@@ -204,10 +205,9 @@ class _Reader:
         raise ValueError("an unknown node")
 
 
-def _attributes(text: str) -> dict[str, Any]:
-    """Return the attributes of an object of a subclass of `str`, including its slots."""
-    slots = {name: getattr(text, name) for name in sorted(classes.members(type(text))) if hasattr(text, name)}
-    return getattr(text, "__dict__", {}) | slots
+def _members_of(value: object) -> dict[str, Any]:
+    """Return the attributes of an object that stand in no `__dict__`, such as its slots."""
+    return {name: getattr(value, name) for name in sorted(classes.members(type(value))) if hasattr(value, name)}
 
 
 def _make_text(cls: type[str], content: str, attributes: dict[str, Any]) -> str:
