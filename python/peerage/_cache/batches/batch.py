@@ -18,8 +18,8 @@ from __future__ import annotations
 import collections
 import contextvars
 import math
-from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Protocol
 
 from ..._base import checks
 from ..._base.durations import wait_clock
@@ -41,11 +41,8 @@ from ..loading.outcomes import Judge
 from ..loading.single import warn_of_loop
 from ..loading.spared import find_spared, find_stale
 from ..loading.steps import UNCOUNTED, Step, Steps
-from ..loading.work import NOTHING
+from ..loading.work import NOTHING, Work
 from ..terms import Item, Loaded, Request, Terms
-
-if TYPE_CHECKING:
-    from .many import ListCall
 
 RUN_IDS_MAX = 10_000  # an owner remembers a bounded number of fill leases
 WAITED_IDS_MAX = 1024  # the most ids to wait for at once, since their owners report on each load four times a second
@@ -59,13 +56,27 @@ Entry = tuple[Any, ...]
 _running: contextvars.ContextVar[tuple[Terms, ...]] = contextvars.ContextVar("peerage.batches", default=())
 
 
+class Partial(Protocol):
+    """One call of the function without its ids. A batch supplies the ids for each run."""
+
+    @property
+    def has_tags(self) -> bool: ...
+    @property
+    def given(self) -> tuple[Any, ...]: ...
+    def work(self, ids: list[Any]) -> Work: ...
+    def note_run(self, ids: list[Any]) -> None: ...
+    def place(self, id_: Any) -> Place: ...
+    def tags(self, id_: Any) -> Sequence[str]: ...
+    def inputs(self, ids: Iterable[Any]) -> Mapping[Any, seams.Inputs]: ...
+
+
 class Batch:
     """Gets the entries of many ids, from the cache or by running the function.
 
     `load` fills `entries`, by id. `places` has the key and channel of each id that may be cached.
     """
 
-    def __init__(self, caller: Caller, judge: Judge, call: ListCall, places: dict[Any, Place]) -> None:
+    def __init__(self, caller: Caller, judge: Judge, call: Partial, places: dict[Any, Place]) -> None:
         terms = judge.terms
         self._judge = judge
         self._caller = caller
