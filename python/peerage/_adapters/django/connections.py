@@ -16,6 +16,7 @@ import sys
 import threading
 import time
 from collections.abc import AsyncIterator, Iterator
+from typing import Literal
 from weakref import WeakKeyDictionary
 
 from ..._base.interruptions import expected
@@ -36,11 +37,11 @@ def job_connections(keeps: bool) -> Iterator[None]:
     the `outbox` that it adds to `django.core.mail`.
     """
     keeps = keeps and not hasattr(sys.modules.get("django.core.mail"), "outbox")
-    _close(keeps)
+    _close("obsolete" if keeps else "all")
     try:
         yield
     finally:
-        _close(keeps)
+        _close("obsolete" if keeps else "all")
 
 
 @contextlib.asynccontextmanager
@@ -61,7 +62,7 @@ async def async_job_connections(sets_tenant: bool = False) -> AsyncIterator[None
         try:
             yield
         finally:
-            await sync_to_async(_close)(keeps=False)
+            await sync_to_async(_close)("all")
 
 
 def may_have_connections() -> bool:
@@ -100,7 +101,7 @@ def sparing_test_case() -> Iterator[None]:
 def check_connections() -> None:
     """Close this thread's broken connections, so that the next query opens a new one."""
     if "django.db" in sys.modules and _is_due(threading.current_thread()):
-        _close_broken()
+        _close("broken")
 
 
 async def acheck_connections() -> None:
@@ -122,7 +123,7 @@ def start_check() -> bool:
 
     async def check() -> None:
         with contextlib.suppress(RuntimeError):  # the thread has ended with its request
-            await bridge(_close_broken)()
+            await bridge(_close)("broken")
 
     task = asyncio.create_task(check())
     _checks.add(task)
@@ -142,17 +143,6 @@ def _is_due(thread: object) -> bool:
     return _has_databases()
 
 
-def _close_broken() -> None:
-    from django.db import connections
-
-    for connection in connections.all(initialized_only=True):
-        try:
-            if connection.connection is not None and not connection.in_atomic_block and not connection.is_usable():
-                connection.close()
-        except expected(Exception):  # the work must not fail for it
-            log.exception("the database connection %r could not be closed", connection.alias)
-
-
 def _has_databases() -> bool:
     settings = getattr(sys.modules.get("django.conf"), "settings", None)
     return (
@@ -162,16 +152,18 @@ def _has_databases() -> bool:
     )
 
 
-def _close(keeps: bool) -> None:
+def _close(which: Literal["all", "obsolete", "broken"]) -> None:
     if not _has_databases():
         return
     from django.db import connections
 
     for connection in connections.all(initialized_only=True):
         try:
-            if keeps:
+            if which == "obsolete":
                 connection.close_if_unusable_or_obsolete()
-            else:
+            elif which == "all" or (
+                connection.connection is not None and not connection.in_atomic_block and not connection.is_usable()
+            ):
                 connection.close()
         except expected(Exception):  # the work must not fail for it
             log.exception("the database connection %r could not be closed", connection.alias)
