@@ -60,21 +60,9 @@ class Failure(enum.Enum):
     BUSY = enum.auto()  # the thread has not answered in time
 
 
-class Place(enum.Enum):
-    """Says where a key is to be made."""
-
-    THREAD = enum.auto()
-    LOOP = enum.auto()
-    LOOP_SINCE_BUSY = enum.auto()
-
-    @property
-    def is_busy(self) -> bool:
-        return self is Place.LOOP_SINCE_BUSY
-
-
 class Found(NamedTuple):
-    place: Place
-    value: Any  # the function's result in that place, or Failure.RAISED
+    value: Any  # the function's result in the place that has won, or Failure.RAISED
+    is_busy: bool = False  # the loop has won only because the thread has not answered in time
 
     def value_or(self, function: Callable[[], T]) -> T:
         """Return the value. If there is none, call the function again, so that it raises for its caller."""
@@ -181,13 +169,13 @@ class KeySource:
 
     def __init__(self) -> None:
         self._has_chosen_thread = False  # a thread's answer has once been preferred to a different answer of the loop
-        # The chosen place, keyed by the results of `probe` on the loop and on the thread.
-        self._choices: dict[tuple[Any, Any], Place] = BoundedDict(CHOICES_MAX)
+        # Whether the loop wins, keyed by the results of `probe` on the loop and on the thread.
+        self._choices: dict[tuple[Any, Any], bool] = BoundedDict(CHOICES_MAX)
 
     async def make(self, make: Callable[[], T], probe: Callable[[], Any]) -> T:
         """Return what `make` gives on the request's thread, unless only the event loop knows a tenant."""
         found = await self.find(make, probe)
-        if found.place.is_busy:
+        if found.is_busy:
             warn_once(
                 "An async call has made its key on the event loop, because its request's thread was busy for a "
                 f"second. If that thread waits for the call, use async_to_sync. {CURE}"
@@ -196,7 +184,7 @@ class KeySource:
 
     async def make_unless_busy(self, make: Callable[[], T]) -> T | None:
         found = await self.find(make, make)
-        return None if found.place.is_busy else found.value_or(make)
+        return None if found.is_busy else found.value_or(make)
 
     async def ask(self, make: Callable[[], bytes]) -> bytes | None:
         """Return what `make` gives on the thread, b"" if it gives nothing there, or None if the thread is busy."""
@@ -205,7 +193,7 @@ class KeySource:
         return found if type(found) is bytes else b""
 
     async def find(self, make: Callable[[], Any], probe: Callable[[], Any]) -> Found:
-        """Return the place whose key wins, and the result of `make` there."""
+        """Return the result of `make` in the place whose key wins."""
 
         def on_thread() -> tuple[Any, Any]:
             there = _tried(make)
@@ -225,37 +213,36 @@ class KeySource:
                     "that outlives its request must set the tenant itself"
                 )
         if type(answer) is Failure:
-            return Found(Place.LOOP_SINCE_BUSY if answer is Failure.BUSY else Place.LOOP, here)
+            return Found(here, is_busy=answer is Failure.BUSY)
         there, probed = answer
         if there == here:
-            return Found(Place.THREAD, there)
+            return Found(there)
         if there is Failure.RAISED or (
-            here is not Failure.RAISED and await self._choose((probed_here, probed), make, here, there) is Place.LOOP
+            here is not Failure.RAISED and await self._chooses_loop((probed_here, probed), make, here, there)
         ):
-            return Found(Place.LOOP, here)
+            return Found(here)
         self._has_chosen_thread = True
-        return Found(Place.THREAD, there)
+        return Found(there)
 
-    async def _choose(self, probed: tuple[Any, Any], make: Callable[[], Any], here: Any, there: Any) -> Place:
+    async def _chooses_loop(self, probed: tuple[Any, Any], make: Callable[[], Any], here: Any, there: Any) -> bool:
         """Choose between two different keys. That needs a new thread, so the choice is cached per pair of tenants."""
-        if (place := self._choices.get(probed)) is None:
-            place = await _knowing_place(make, here, there)
+        if (is_loop := self._choices.get(probed)) is None:
+            is_loop = await _is_tenant_on_loop(make, here, there)
             if probed[0] != probed[1]:
-                self._choices[probed] = place
-        return place
+                self._choices[probed] = is_loop
+        return is_loop
 
 
-async def _knowing_place(make: Callable[[], Any], here: Any, there: Any) -> Place:
-    """Return the place that knows a tenant.
+async def _is_tenant_on_loop(make: Callable[[], Any], here: Any, there: Any) -> bool:
+    """Return whether the event loop knows the tenant, rather than the request's thread.
 
-    If both do, the loop's tenant wins only if this task has set it. A thread-local of the loop's thread may be left
-    over from the import of a module.
+    If both know one, the loop's tenant wins only if this task has set it. A thread-local of the loop's thread may be
+    left over from the import of a module.
     """
     if here == (bare := await _without_tenant(make)):
-        return Place.THREAD
-    if _is_set_by_task(make, here) or (there == bare and await _is_same_on_new_threads(make, bare)):
-        return Place.LOOP
-    return Place.THREAD
+        return False
+    is_set_by_task = bool(here != contextvars.Context().run(_tried, make))
+    return is_set_by_task or (there == bare and await _is_same_on_new_threads(make, bare))
 
 
 async def _is_same_on_new_threads(make: Callable[[], Any], value: Any) -> bool:
@@ -270,10 +257,6 @@ async def _is_same_on_new_threads(make: Callable[[], Any], value: Any) -> bool:
     finally:
         for executor in executors:
             executor.shutdown(wait=False)
-
-
-def _is_set_by_task(make: Callable[[], Any], here: Any) -> bool:
-    return bool(here != contextvars.Context().run(_tried, make))
 
 
 async def _without_tenant(make: Callable[[], Any]) -> Any:
