@@ -97,19 +97,6 @@ class Variation:
         self._source = source or self._source
         return source
 
-    async def end_of_verb(self) -> bytes:
-        """Return the key suffix for an async method such as `aget`. It equals the suffix of the sync method."""
-        source = self.source()
-        if source is None:
-            return self.end()
-        return await source.make(self.end, self.end)
-
-    async def _end_at_owner(self) -> bytes:
-        """Return the key suffix for an async run at the owner. It has one tenant, since `around` can set only one."""
-        if (source := self.source()) is None:
-            return self.end()
-        return await source.make_unless_busy(self.end) or _unknown_end()
-
     def end_if_fixed(self) -> bytes:
         """Return the key suffix if it is the same for all callers, or else VARIED."""
         if self._has_locale or self.has_tenant():
@@ -134,9 +121,11 @@ class Variation:
         """
         if when_called is None:
             return self.end()
-        if at_owner:
-            return await self._end_at_owner()
         source = self.source()
+        if at_owner:  # such a run has one tenant, since `around` can set only one
+            if source is None:
+                return self.end()
+            return await source.make_unless_busy(self.end) or _unknown_end()
         ends = [when_called, self.end_if_any()]
         if source is not None:
             if (on_thread := await source.ask(self.end)) is None:
