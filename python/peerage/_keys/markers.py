@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
 import inspect
 from collections.abc import Callable, Iterable
 from inspect import Parameter
 from types import FunctionType
 from typing import Any
 
+from .._base.signatures import closure_of
 from .._values.variable_uses import ATTRIBUTE_READS, uses_of
 from .seams import frameworks
 
@@ -37,11 +37,8 @@ def may_read(function: Callable[..., Any], name: str) -> bool:
 def _only_forwards(wrapper: FunctionType, inner: object) -> bool:
     """Return whether a wrapper does nothing with its arguments but call `inner(*args, **kwargs)`."""
     code = wrapper.__code__
-    calls = 0
-    for variable, cell in zip(code.co_freevars, wrapper.__closure__ or (), strict=True):
-        with contextlib.suppress(ValueError):  # the variable is not assigned yet
-            if cell.cell_contents is inner:
-                calls += sum(use.opname not in ATTRIBUTE_READS for use in uses_of(code, variable) or ())
+    holders = [variable for variable, value in closure_of(wrapper).items() if value is inner]
+    calls = sum(use.opname not in ATTRIBUTE_READS for variable in holders for use in uses_of(code, variable) or ())
     named, rest, keywords = inspect.getargs(code)
     for parameter in filter(None, (*named, rest, keywords)):
         uses = uses_of(code, parameter)

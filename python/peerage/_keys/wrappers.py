@@ -7,7 +7,6 @@ first argument would then pass for `db`. A wrapper may also have defaults of its
 from __future__ import annotations
 
 import ast
-import contextlib
 import functools
 import inspect
 import textwrap
@@ -17,7 +16,7 @@ from types import CellType, CodeType, FunctionType
 from typing import Any
 
 from .._base.interruptions import expected
-from .._base.signatures import POSITIONAL, Outer, signature_of
+from .._base.signatures import POSITIONAL, Outer, closure_of, signature_of
 from .added_keywords import ANY, Added, added_by
 from .seams import frameworks
 
@@ -86,7 +85,7 @@ def _without_wraps(function: Any, around: tuple[Any, ...]) -> Outer:
     outer = Outer(signature_of(function))
     if type(function) is not FunctionType or not function.__code__.co_flags & VARIABLE:
         return outer
-    for name, held in _variables(function):
+    for name, held in closure_of(function).items():
         if type(held) is not FunctionType or held in around or _is_helper(held, name, function):
             continue
         if (added := _read_unmarked(function.__code__, _maker(function), name)) is not None:
@@ -156,22 +155,14 @@ def _defaults(wrapper: FunctionType) -> dict[str, Any]:
 
 def settings_of(wrapper: Any) -> dict[str, Any]:
     """Return the plain values in a wrapper's closure, which are the arguments of its decorator."""
-    variables: Iterable[tuple[str, Any]] = ()
-    if type(wrapper) is FunctionType:
-        variables = _variables(wrapper)
-    return {name: value for name, value in variables if issubclass(type(value), str | bytes | int | float | Enum)}
+    if type(wrapper) is not FunctionType:
+        return {}
+    plain = str | bytes | int | float | Enum
+    return {name: value for name, value in closure_of(wrapper).items() if issubclass(type(value), plain)}
 
 
 def _name_of_inner(wrapper: Any) -> str:
-    return next((name for name, value in _variables(wrapper) if value is wrapper.__wrapped__), "")
-
-
-def _variables(wrapper: FunctionType) -> list[tuple[str, Any]]:
-    found = []
-    for name, cell in zip(wrapper.__code__.co_freevars, wrapper.__closure__ or (), strict=True):
-        with contextlib.suppress(ValueError):  # the variable is not assigned yet
-            found.append((name, cell.cell_contents))
-    return found
+    return next((name for name, value in closure_of(wrapper).items() if value is wrapper.__wrapped__), "")
 
 
 @functools.lru_cache(maxsize=256)

@@ -26,6 +26,7 @@ from django.db.models import Model
 from django.utils.functional import SimpleLazyObject
 
 from ..._base.interruptions import expected
+from ..._base.signatures import closure_of
 from ..._values.modules import is_made, module_name, package_of
 from ..._values.unwrapping import base_of
 from ..application import is_of_application
@@ -111,10 +112,7 @@ def _closed_over(function: Any) -> dict[str, Any]:
     if type(function) is MethodType:
         return {"__self__": function.__self__, "__func__": function.__func__}
     held = {f"default {at}": default for at, default in enumerate(function.__defaults__ or ())}
-    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-        with contextlib.suppress(ValueError):  # the variable is not assigned yet
-            held[name] = cell.cell_contents
-    return held | (function.__kwdefaults__ or {})
+    return held | closure_of(function) | (function.__kwdefaults__ or {})
 
 
 def tool_digest(name: str, value: Any) -> str | None:
