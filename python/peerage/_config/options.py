@@ -83,16 +83,14 @@ def check(given: Options, standard: dict[str, Any], keywords: Iterable[str] = ()
             raise TypeError(f"there is no option {checks.shown(name)}" + advice(name, [*STANDARD, *keywords], "the options"))
         if name == "expected":
             found[name] = Expected.of(value)
-            continue
-        if name in ("skip_tables", "acknowledge"):
+        elif name in ("skip_tables", "acknowledge"):
             checked = checks.skipped_tables if name == "skip_tables" else checks.acknowledged
             found[name] = checked(value, tables=given.get("tables", standard["tables"]))
-            continue
-        if name == "ignore_locks":
+        elif name == "ignore_locks":
             found[name] = checks.optional_flag(name, value)
-            continue
-        is_plain = name in ("pickle", "readonly", "dependent", "tables") or (value is None and STANDARD[name] is None)
-        found[name] = value if is_plain else durations.seconds(name, value)
+        else:
+            is_plain = name in ("pickle", "readonly", "dependent", "tables") or (value is None and STANDARD[name] is None)
+            found[name] = value if is_plain else durations.seconds(name, value)
     if "ttl" in given:      # what the cache says must fit to the function's own ttl
         for name in {"jitter", "early"} - given.keys():
             found[name] = min(found[name], (found["ttl"] or 0.0) / 2)

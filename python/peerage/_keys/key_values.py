@@ -95,15 +95,15 @@ SETS: dict[type, bytes] = {set: b"S(", frozenset: b"F("}
 MAPPINGS: dict[type, bytes] = {FROZENDICT: b"M(", dict: b"m("}
 
 
-def text(value: Any, infers: bool = True) -> bytes:
+def text(value: Any) -> bytes:
     """TypeError: the value has no such text. If the text has no `=` in it, `read` gives the value back. If it has an
-    unknown digest, the call must run uncached. So it must if it needs the safety net and `infers` is false."""
-    return long_key_text(value) or text_in_python(value, infers)
+    unknown digest, the call must run uncached."""
+    return long_key_text(value) or text_in_python(value)
 
 
-def text_in_python(value: Any, infers: bool = True) -> bytes:
+def text_in_python(value: Any) -> bytes:
     """The same for any value. native/binding/key_value.c writes only the ordinary ones."""
-    return Writer(infers).text(value)
+    return Writer(infers=True).text(value)
 
 
 def plan_of(kind: Any) -> tuple[Any, ...] | None:
@@ -160,7 +160,7 @@ class Writer:
 
     def __init__(self, infers: bool) -> None:
         self._bytes = self._values = 0
-        self._infers = infers
+        self._infers = infers               # if false, a value that needs the safety net must run uncached
         self._open: set[int] = set()        # the ids of the values around the present one
         self._digester: Callable[[Any, dict[str, Any]], bytes] | None = None
         self._seen: dict[int, tuple[bytes, int, Any]] = {}      # by id: its text, how many values it has, and itself
