@@ -43,7 +43,8 @@ SETTING = "PEERAGE_KEYS_NEED_THREAD"
 STEPS = 10
 STEP_S = 0.1
 CHOICES_MAX = 4096
-# The request's thread counts as having no tenant only if this many new threads give the same answer as it does.
+# The request's thread counts as having no tenant only if this many new threads give the same answer as it does. One
+# would not be enough: it may reuse the id of a thread that has ended, under which the application still keeps a tenant.
 NEW_THREADS = 8
 CURE = f"If no key depends on that thread, set {SETTING} = False"
 WAITS = (
@@ -242,31 +243,19 @@ async def _is_tenant_on_loop(make: Callable[[], Any], here: Any, there: Any) -> 
     if here == (bare := await _without_tenant(make)):
         return False
     is_set_by_task = bool(here != contextvars.Context().run(_tried, make))
-    return is_set_by_task or (there == bare and await _is_same_on_new_threads(make, bare))
-
-
-async def _is_same_on_new_threads(make: Callable[[], Any], value: Any) -> bool:
-    """Return whether `make` gives this value on several new threads, which all live at once.
-
-    One thread would not be enough. It may reuse the id of a thread that has ended, and the application may still keep a
-    tenant under that id.
-    """
-    executors = [ThreadPoolExecutor(1) for _ in range(NEW_THREADS)]
-    try:
-        return all([value == await _on_thread_of(executor, make) for executor in executors])
-    finally:
-        for executor in executors:
-            executor.shutdown(wait=False)
+    return is_set_by_task or (there == bare and all(bare == each for each in await _on_new_threads(make, NEW_THREADS)))
 
 
 async def _without_tenant(make: Callable[[], Any]) -> Any:
     """Return what `make` gives on a new thread, which has this task's context and no tenant of its own."""
-    executor = ThreadPoolExecutor(1)
+    return (await _on_new_threads(make, 1))[0]
+
+
+async def _on_new_threads(make: Callable[[], Any], count: int) -> list[Any]:
+    """Return what `make` gives on each of this many new threads, which all live at once."""
+    executors = [ThreadPoolExecutor(1) for _ in range(count)]
     try:
-        return await _on_thread_of(executor, make)
+        return [await sync_to_async(_tried, thread_sensitive=False, executor=each)(make) for each in executors]
     finally:
-        executor.shutdown(wait=False)
-
-
-async def _on_thread_of(executor: ThreadPoolExecutor, make: Callable[[], Any]) -> Any:
-    return await sync_to_async(_tried, thread_sensitive=False, executor=executor)(make)
+        for executor in executors:
+            executor.shutdown(wait=False)
