@@ -173,7 +173,8 @@ def _read_source(wrapper: CodeType, module: str, inner: str) -> tuple[frozenset[
     """
     if (tree := _tree_of(wrapper, module)) is None:
         return None, False, Added()
-    return _supplied(tree, inner), _only_passes_on(tree, inner), added_by(tree, _calls_of(tree, inner), is_method=False)
+    calls = _calls_of(tree, inner)
+    return _supplied(tree, calls), _only_passes_on(tree, inner), added_by(tree, calls, is_method=False)
 
 
 def _read_unmarked(wrapper: CodeType, module: str, inner: str) -> Added | None:
@@ -205,16 +206,14 @@ def _calls_of(tree: ast.AST, inner: str) -> list[ast.Call]:
     ]
 
 
-def _supplied(tree: ast.FunctionDef | ast.AsyncFunctionDef, inner: str) -> frozenset[int] | None:
+def _supplied(tree: ast.FunctionDef | ast.AsyncFunctionDef, calls: list[ast.Call]) -> frozenset[int] | None:
     own = [parameter.arg for parameter in tree.args.posonlyargs + tree.args.args]
     if rest := tree.args.vararg:
         own.append(f"*{rest.arg}")
-    found = set()
     for node in ast.walk(tree):
         if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store) and f"*{node.id}" in own:
             return None
-        if isinstance(node, ast.Call) and (passed := _passed(node, inner)) is not None:
-            found.add(_added(own, passed))
+    found = {_added(own, list(map(ast.unparse, call.args))) for call in calls}
     return found.pop() if len(found) == 1 else None
 
 

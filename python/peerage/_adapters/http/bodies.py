@@ -49,24 +49,21 @@ class Bodies(Packer):
 
     def take_stream(self, stream: Any) -> bytes:
         """Return as much of an `HTTPResponse` or a `BytesIO` as fits into the limit, and leave the stream unread."""
-        return self.take(*self._peek(stream))
-
-    def _peek(self, stream: Any) -> Body:
         if not is_open(stream):
-            return Body(b"", is_whole=True)
+            return self.take(b"")
         file = getattr(stream, "fp", stream)
         if isinstance(file, io.BytesIO):
-            return Body(file.getvalue()[file.tell() :], is_whole=True)
+            return self.take(file.getvalue()[file.tell() :])
         raw = getattr(file, "raw", None)
         if isinstance(raw, _Replay):  # the exception has already left an inner cached function
-            return raw.body
+            return self.take(*raw.body)
         if not hasattr(getattr(raw, "_sock", None), "gettimeout"):
-            return UNAVAILABLE
+            return self.take(*UNAVAILABLE)
         if not self._may_wait:
             raise MustWait
         if self._deadline is None:
             self._deadline = time.monotonic() + WAIT_S
-        return _read_ahead(stream, self._deadline)
+        return self.take(*_read_ahead(stream, self._deadline))
 
 
 def is_open(stream: Any) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
+from types import FunctionType
 from typing import Any, NamedTuple
 
 from ..._base.interruptions import expected
@@ -12,7 +13,6 @@ from .. import variants
 from ..key_values import NO_KEY, VARIED, text
 from ..seams import RequestThread, frameworks, rows
 from ..variants import VARIANT
-from .equivalence import are_equivalent
 from .thread_free import is_thread_free
 
 THREAD_WAS_BUSY = (
@@ -82,7 +82,7 @@ class Variation:
             one
             for one in self.functions
             if not (type(one) is Supplied and one.is_tenant and not one.is_tenant())
-            and not any(are_equivalent(one, their) for their in theirs)
+            and not any(_are_equivalent(one, their) for their in theirs)
         ]
 
     def source(self) -> RequestThread | None:
@@ -135,6 +135,31 @@ class Variation:
         if len(known) > 1:
             return VARIED + b"+".join(end.removeprefix(VARIED) for end in ends)
         return known.pop() if known else self.end()  # if no end is known, this call raises
+
+
+def _are_equivalent(one: object, other: object) -> bool:
+    """Return True only if the two functions give the same answer to every caller.
+
+    Two caches may each have their own `lambda: tenant.get()`. Equal values would prove nothing: a tenant and a user may
+    both be None in one call, and differ in the next.
+    """
+    if type(one) is not FunctionType or type(other) is not FunctionType:
+        return bool(one == other)
+    try:
+        return one is other or _parts_of(one) == _parts_of(other)
+    except ValueError:  # a variable has no value yet
+        return False
+
+
+def _parts_of(function: FunctionType) -> object:
+    """Return a function's code, and the identities of all objects that the code can name."""
+    code = function.__code__
+    named = [function.__globals__.get(name) for name in code.co_names]
+    named += [cell.cell_contents for cell in function.__closure__ or ()]
+    named += [*(function.__defaults__ or ()), function.__kwdefaults__]
+    if any(type(constant) is type(code) for constant in code.co_consts):  # inner code may name any global
+        named.append(function.__globals__)
+    return code.co_code, code.co_consts, code.co_names, list(map(id, named))
 
 
 def _unknown_end() -> bytes:
