@@ -32,12 +32,15 @@ ADAPTED = {
 
 
 class ClientErrors(Errors):
-    is_answer = staticmethod(states_an_answer)
-    is_denial = staticmethod(states_a_denial)
-
     def __init__(self) -> None:
         for library, module in ADAPTED.items():
             preload_for(library, functools.partial(_adapters_in, module))
+
+    def is_answer(self, error: BaseException, /) -> bool:
+        return states_an_answer(error)
+
+    def is_denial(self, answer: BaseException, /) -> bool:
+        return states_a_denial(answer)
 
     def may_be_of_client(self, cls: type, /) -> bool:
         return cls.__module__ == "http.client" or cls.__module__.partition(".")[0] in CLIENTS
