@@ -68,7 +68,8 @@ def ask(node: Node, name: str) -> UsageReport:
     """Ask all workers for their figures on the function, view or cache with this name."""
     name = shown(name)
     workers = {member.address for member in node.native.members() if member.owns and not member.self}
-    silent = workers - inquiry.ask_workers(node, True, NO_NAME).keys()
+    answers = inquiry.ask(node, f"usage {NO_NAME}")
+    silent = [address for address in workers if answers.get(address) is None]
     return UsageReport(name, inquiry.ask_fleet(node, name) if name else [], sorted(silent))
 
 

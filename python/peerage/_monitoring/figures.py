@@ -22,8 +22,10 @@ from itertools import zip_longest
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from .. import _native
+from .diagnosis import upstreams
 from .diagnosis.ledger import UsageLedger
 from .diagnosis.rows import WorkerRow, for_sending, latest_of, table_of
+from .diagnosis.traffic import Traffic
 from .._keys.keys import Names
 from .._node import told_stats, tracing
 from .._node.usage import NAMES_MAX, Findings, Totals, Uncached, Usage
@@ -34,7 +36,6 @@ if TYPE_CHECKING:
     from .diagnosis.latest_runs import LatestRuns
     from .diagnosis.series import MetricSeries, Point
     from .diagnosis.throttle_series import ThrottleSeries
-    from .diagnosis.traffic import Traffic
     from .diagnosis.unhit import Detector
 
 STEP_S = 2
@@ -99,7 +100,7 @@ class Figures:
     """The `Recorder` of `_node/seams.py`."""
 
     def __init__(self, native: _native.Node) -> None:
-        self._native = native
+        self.native = native
         self.uncached = Uncached(native)
         self.unfollowed = Findings()        # what results with `tables=True` can't follow
         self._detector: Detector | None = None
@@ -114,10 +115,6 @@ class Figures:
         self._brief: deque[Usage] = deque(maxlen=BRIEF_MAX)     # new in this step,
         self._counted = self._brief                             # and in the one before
         self.reset()
-
-    @property
-    def native(self) -> _native.Node:
-        return self._native
 
     @property
     def detector(self) -> Detector:
@@ -141,7 +138,7 @@ class Figures:
         for origin in self._origins():
             origin.reset()
         self._before = weakref.WeakKeyDictionary({usage: usage.totals() for usage in self._live()})
-        self._ledger = UsageLedger(self._native, self._live())
+        self._ledger = UsageLedger(self.native, self._live())
         # Each is made at its first reading, so a process without metrics need not load them.
         self._series: dict[str, MetricSeries] = {}
         self._throttle_series: dict[str, ThrottleSeries] = {}
@@ -157,7 +154,7 @@ class Figures:
         if api := tracing._api("opentelemetry.metrics"):
             from .diagnosis import telemetry
 
-            telemetry.export(api, self, self._native)
+            telemetry.export(api, self, self.native)
 
     def _has_unknown_server(self) -> bool:
         return self._unknown_server is not None and self._unknown_server.is_found
@@ -181,8 +178,6 @@ class Figures:
         return [usage for ref in list(self._usages) if (usage := ref()) is not None]
 
     def _origins(self) -> list[Traffic]:
-        from .diagnosis.traffic import Traffic
-
         return [usage for usage in self._live() if isinstance(usage, Traffic)]
 
     def caches(self) -> list[str]:
@@ -222,7 +217,7 @@ class Figures:
             origin.end_step(step, STEPS)
         self._ledger.save(changed)
         self._counted, self._brief = self._brief, deque(maxlen=BRIEF_MAX)
-        stats = self._native.stats()
+        stats = self.native.stats()
         sums[NODE][6:8] = stats["evicted"] - self._evicted, stats["cache_bytes"]
         self._evicted = stats["evicted"]
         losses = {name: stats[name] for name in LOSSES}
@@ -243,23 +238,19 @@ class Figures:
                 self._now_at = time.monotonic()
                 now = self._now = _encoded(self.now())
             return b'{"age_seconds":%.3f,%b' % (time.monotonic() - self._now_at, now.removeprefix(b"{"))
-        if what == "usage":
-            return _encoded(self.usage_rows(rest))
-        if what == "series":
-            return _encoded(self.read_series())
-        if what == "uncached":
-            return _encoded(self.findings())
-        if what == "polls":
-            return _encoded(self.polls()) if self.polled else None
-        if what == "role":
-            return _encoded({"unknown_server": self._has_unknown_server()})
-        if what == "throttles":
-            return _encoded(self.throttles())
-        if what == "throttle_series":
-            return _encoded(self._read_throttle_series())
-        if what == "schedules":
-            return _encoded(self.schedules())
-        return _encoded(self.history(*json.loads(rest))) if what == "history" else None
+        readers: dict[str, Callable[[], Any]] = {
+            "usage": lambda: self.usage_rows(rest),
+            "series": self.read_series,
+            "uncached": self.findings,
+            "role": lambda: {"unknown_server": self._has_unknown_server()},
+            "throttles": self.throttles,
+            "throttle_series": self._read_throttle_series,
+            "schedules": self.schedules,
+            "history": lambda: self.history(*json.loads(rest)),
+        }
+        if self.polled:
+            readers["polls"] = self.polls
+        return _encoded(readers[what]()) if what in readers else None
 
     def findings(self) -> list[dict[str, Any]]:
         """Return the lines for `explain`: why something is not cached, and what a cached result can't follow."""
@@ -291,7 +282,7 @@ class Figures:
 
     def throttles(self) -> list[dict[str, Any]]:
         """Return this worker's report on each throttle that it has used lately."""
-        return self.describe_throttles(self._native)
+        return self.describe_throttles(self.native)
 
     def read_series(self) -> list[Point]:
         """Return the present values of the metrics `peerage_function_*` in this worker."""
@@ -303,13 +294,12 @@ class Figures:
     def _read_throttle_series(self) -> list[dict[str, Any]]:
         from .diagnosis.throttle_series import ThrottleSeries
 
-        return self._throttle_series.setdefault("made", ThrottleSeries(self._native.stats, self.throttles)).read()
+        return self._throttle_series.setdefault("made", ThrottleSeries(self.native.stats, self.throttles)).read()
 
     def now(self) -> dict[str, Any]:
-        from .diagnosis import upstreams
         from .._node.processes import _unreachable
 
-        stats = self._native.stats()
+        stats = self.native.stats()
         recent, all_ = self._step - NOW_STEPS, self._step - STEPS
         rates = {name: steps.sum(recent) for name, steps in self._steps.copy().items()}
         sums = {name: steps.sum(all_) for name, steps in self._steps.copy().items() if name[1]}
@@ -340,8 +330,8 @@ class Figures:
             "throttles": self.throttles() if stats["throttles_names"] else [],
             "uncached": self.uncached.recent(SHOWN), "unfollowed": self.unfollowed.recent(SHOWN),
             "usage": self.usage_rows(), "upstreams": upstreams.rows(),
-            "unreachable": [member.line for member in _unreachable.of_node(self._native)],
-            "awaited": list(told_stats.numbers(self._native.own_stats("awaited", b""))),
+            "unreachable": [member.line for member in _unreachable.of_node(self.native)],
+            "awaited": list(told_stats.numbers(self.native.own_stats("awaited", b""))),
             "unknown_server": self._has_unknown_server(),
             "waited": [[*name, count] for name, count in waited.items() if count],
             "caches": caches,

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from .._base import greenlets
 from . import saved_reports, snapshot, throttle_rows
+from .diagnosis import inquiry
 from .figures import STEP_S, STEPS, figures_of
 
 if TYPE_CHECKING:
@@ -90,11 +91,8 @@ class Fleet:
             self.node.ready()
 
     def _ask(self, what: str) -> dict[str, Any]:
-        node = self.node
         self._start()
-        (own, _), *others = greenlets.run_blocking(node.native.inquire, what, b"", True)
-        answers = {own: node.answer(what), **dict(others)}
-        return {address: None if said is None else json.loads(said) for address, said in answers.items()}
+        return inquiry.ask(self.node, what)
 
     def _find_silent(self) -> set[str]:
         """Where Python does not answer: does the whole process stand still?"""

@@ -55,7 +55,7 @@ def kinds_of(node: Node, words: Sequence[str]) -> Kinds:
     function: Any = node.registry.named(words[0]) if words else None
     if function is None:
         return Kinds([], [])
-    objects, plain = function.observer.kinds()
+    objects, plain = function.observer.samples.kinds()
     objects.add(function.readings.object_parameter)
     hints = _hints(function)
     typed: dict[str, Any] = {}

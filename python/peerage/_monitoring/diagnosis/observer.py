@@ -33,7 +33,7 @@ class Observer:
         self._detector = detector
         self._usage = usage
         self._timings = timings
-        self._samples = Samples(parameters)
+        self.samples = Samples(parameters)
         self._runs = 0
         self._sample_at = 1
         self._callers: deque[tuple[weakref.ref[Usage], ...]] = deque(maxlen=CALLERS_KEPT)  # the nearest first
@@ -59,9 +59,9 @@ class Observer:
             self._sample_at = runs + 1
         else:
             self._sample_at = runs + SAMPLE_EVERY - runs % SAMPLE_EVERY
-        if self._samples.wants_hits:
-            self._samples.mark(self._usage.totals().hits, runs)
-        self._samples.add(key_text)
+        if self.samples.wants_hits:
+            self.samples.mark(self._usage.totals().hits, runs)
+        self.samples.add(key_text)
         self._callers.append(tuple(map(weakref.ref, usages_running())))
         if runs > SAMPLES or not runs % SAMPLE_EVERY:
             self.time_again()
@@ -70,10 +70,6 @@ class Observer:
     def time_again(self) -> None:
         """Request timings of a few more hits, so that the estimates track changes in the arguments or results."""
         self._timings.time_hits(TIMED)
-
-    def kinds(self) -> tuple[set[str], set[str]]:
-        """Return the parameters that have had objects in the sampled runs, and those that have had plain values."""
-        return self._samples.kinds()
 
     def _check_variants(self, key_text: bytes) -> None:
         """Report a function whose records or rows keep differing in something that is not among their fields."""
@@ -100,7 +96,7 @@ class Observer:
 
     def describe(self, row: WorkerRow) -> None:
         """Write what the samples show into the function's row, which has its counts already."""
-        row["sampled"] = self._samples.describe(self._usage.totals().hits, self._runs)
+        row["sampled"] = self.samples.describe(self._usage.totals().hits, self._runs)
         self._describe_callers(row)
         self._describe_cost(row)
 
@@ -131,8 +127,6 @@ class Observer:
             row["key_seconds"] = requests * _median(keys)
             if len(copies) >= TIMINGS_MIN:
                 row["copy_seconds"] = requests * _median(copies)
-            else:
-                row["copy_seconds"] = 0.0
 
 
 def _median(seconds: list[float]) -> float:

@@ -122,8 +122,7 @@ def count_uncached(row: WorkerRow) -> dict[str, int]:
 
 def without_ended(counts: Mapping[str, int], total: WorkerRow) -> dict[str, int]:
     """Return the counts without the reasons that have not occurred within RECENT_S."""
-    agos_s = {reason: traffic.reason_ago_s(total["traffic"], reason) or 0.0 for reason in counts}
-    return {reason: count for reason, count in counts.items() if agos_s[reason] <= RECENT_S}
+    return {reason: n for reason, n in counts.items() if traffic.reason_ago_s(total["traffic"], reason) <= RECENT_S}
 
 
 def without_models(uncached: dict[str, int], total: WorkerRow) -> dict[str, int]:
@@ -153,7 +152,7 @@ def explain_uncached(uncached: Mapping[str, int], total: WorkerRow) -> str:
 
 
 def _age_of(reason: str, total: WorkerRow) -> str:
-    ago_s = traffic.reason_ago_s(total["traffic"], reason) or 0.0
+    ago_s = traffic.reason_ago_s(total["traffic"], reason)
     return f" The last of them was {ago_s:.0f} s ago." if ago_s > PRESENT_S else ""
 
 

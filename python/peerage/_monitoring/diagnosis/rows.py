@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict, cast
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict, cast, get_type_hints
 from urllib.parse import unquote
 
 from ..._keys.keys import MANY_END, without_versions
@@ -242,26 +242,8 @@ GAIN_COUNTS = (
     "preparing_seconds",
     "deferred_seconds",
 )
-COUNTS = (
-    "requests",
-    "hits",
-    "waited",
-    "errors",
-    "runs",
-    "failed",
-    "seconds",
-    "entries",
-    "bytes",
-    "computed",
-    "held",
-    "exempt",
-    "just_expired",
-    "absorbed",
-    "timed",
-    "key_seconds",
-    "copy_seconds",
-    *GAIN_COUNTS,
-)
+# The fields of a WorkerRow that are numbers, each with its zero. The fleet's row has their sums.
+COUNTS = {field: kind() for field, kind in get_type_hints(WorkerRow).items() if kind in (int, float)}
 
 
 def subject_of(row: Row | WorkerRow) -> Subject:
@@ -276,43 +258,20 @@ def empty_row(subject: Subject) -> WorkerRow:
         name=subject.name,
         kind=subject.kind,
         function="",
-        requests=0,
-        hits=0,
-        waited=0,
-        errors=0,
         failure=None,
         succeeded_ago_seconds=None,
-        runs=0,
-        failed=0,
-        seconds=0.0,
-        entries=0,
-        bytes=0,
         misses=dict.fromkeys(CAUSES, 0),
-        computed=0,
-        held=0,
-        exempt=0,
-        just_expired=0,
         reasons={},
         outdated_by={},
         sampled=None,
-        absorbed=0,
         caller="",
-        timed=0,
-        key_seconds=0.0,
-        copy_seconds=0.0,
-        fetched=0,
-        fetch_seconds=0.0,
-        timed_misses=0,
-        miss_seconds=0.0,
-        following_seconds=0.0,
-        preparing_seconds=0.0,
-        deferred_seconds=0.0,
         tables=[],
         slices={},
         polled=[],
         wide_writes={},
         queries=[],
         traffic=[],
+        **COUNTS,  # type: ignore[typeddict-item]
     )
 
 
@@ -336,13 +295,9 @@ def add_row(total: WorkerRow, row: WorkerRow) -> None:
         total[field] += row.get(field, 0)  # type: ignore[literal-required]
     for cause in CAUSES:
         total["misses"][cause] += row["misses"].get(cause, 0)
-    for counts, added in (
-        (total["reasons"], row.get("reasons")),
-        (total["outdated_by"], row.get("outdated_by")),
-        (total["wide_writes"], row.get("wide_writes")),
-    ):
-        for name, count in (added or {}).items():
-            counts[name] = counts.get(name, 0) + count
+    for by_name in "reasons", "outdated_by", "wide_writes":
+        for name, count in row.get(by_name, {}).items():
+            total[by_name][name] = total[by_name].get(name, 0) + count
     total["tables"] = sorted({*total["tables"], *row.get("tables", ())})
     for table, read in row.get("slices", {}).items():
         # If any worker reads the whole table, its text wins, because "all" sorts before "rows".

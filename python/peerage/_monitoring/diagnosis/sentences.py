@@ -31,9 +31,8 @@ def explain(cause: str, total: WorkerRow, sampled: Sampled | None) -> str:
     if cause == "expired":
         return f"{misses} follow an expiry. {_of_longer_ttl(total)}"
     if cause == "evicted":
-        if 2 * total["reasons"].get("long_lists", 0) > total["computed"]:
-            return f"{misses} follow an eviction, because memory is full. {cures.BOUND_RUNS}"
-        return f"{misses} follow an eviction, because memory is full. {cures.MORE_MEMORY}"
+        cure = cures.BOUND_RUNS if 2 * total["reasons"].get("long_lists", 0) > total["computed"] else cures.MORE_MEMORY
+        return f"{misses} follow an eviction, because memory is full. {cure}"
     if cause in ("invalidated", "not_shared") and (advice := table_advice.of_own_writes(total, cause)):
         return f"{misses} {advice}"
     if cause == "invalidated":
@@ -84,11 +83,10 @@ def _of_new_keys(total: WorkerRow, sampled: Sampled | None) -> str:
 def _of_invalidations(total: WorkerRow) -> str:
     """Name the inner function or table behind most invalidations, if those explain the misses, and give the fix."""
     counts = total["outdated_by"]
-    cure = cures.NARROW_TAGS
     if not counts or 2 * sum(counts.values()) < total["misses"]["invalidated"]:
-        return f"follow an invalidation. {cure}"
+        return f"follow an invalidation. {cures.NARROW_TAGS}"
     if (table := table_of(source := max(counts, key=counts.__getitem__))) is None:
-        return f"follow an invalidation, most often of `{source}`, which it uses. {cure}"
+        return f"follow an invalidation, most often of `{source}`, which it uses. {cures.NARROW_TAGS}"
     if table:
         return table_advice.of_busy_table(total, table, queries.blame(total))
     return table_advice.OF_ALL_TABLES

@@ -93,8 +93,7 @@ class MetricSeries:
                         sums[series] = sums.get(series, 0.0) + value
             # Threads count without a lock, so a count can fall slightly. That must not look like a restart.
             for series, value in sums.items():
-                is_counter = METRICS[series[0]].is_counter
-                if is_counter:
+                if METRICS[series[0]].is_counter:
                     self._values[series] = max(value, self._values.get(series, 0.0))
                 else:
                     self._values[series] = value
@@ -126,11 +125,7 @@ def _by_importance(rows: list[WorkerRow]) -> list[WorkerRow]:
 
 def _values_of(row: WorkerRow) -> Iterable[tuple[Any, ...]]:
     """Return (metric, cause, value) for each series of a row."""
-    causes: tuple[str, ...] = ()
-    if not row["cache"].startswith(OWN_CACHES):
-        causes = CAUSES
-    unstored = origins.count_unstored(row)
-    reasons = origins.UNSTORED if row["kind"] == "origin" else ()
+    causes = () if row["cache"].startswith(OWN_CACHES) else CAUSES
     return [
         ("hits", "", row["hits"]),
         ("runs", "", row["runs"]),
@@ -138,7 +133,6 @@ def _values_of(row: WorkerRow) -> Iterable[tuple[Any, ...]]:
         ("entries", "", row["entries"]),
         ("bytes", "", row["bytes"]),
         *(("misses", cause, row["misses"][cause]) for cause in causes),
-        *(("unstored", reason, unstored.get(reason, 0)) for reason in reasons),
         *(_of_origin(row) if row["kind"] == "origin" else ()),
     ]
 
@@ -150,10 +144,12 @@ def _of_origin(row: WorkerRow) -> Iterable[tuple[Any, ...]]:
     do the series of a kind, unless the upstream has declined all its requests, as for a model that does not exist.
     """
     requests = row["traffic"]
+    unstored = origins.count_unstored(row)
     outcomes = traffic.count_by(requests, "outcome")
     fates = [(kinds.name_of(each), traffic.fates_of(each)) for each in requests]
     fates = [(name, counts) for name, counts in fates if sum(counts.values()) > counts["declined"]]
     return [
+        *(("unstored", reason, unstored.get(reason, 0)) for reason in origins.UNSTORED),
         ("requests", "hit", row["hits"]),
         ("requests", "waited", row["waited"]),
         *(("requests", outcome, outcomes.get(outcome, 0)) for outcome in traffic.OUTCOMES),

@@ -77,7 +77,6 @@ def _is_written_widely(total: WorkerRow, table: str) -> bool:
 def of_busy_table(total: WorkerRow, table: str, blamed: list[BlamedQuery]) -> str:
     """Return the advice for a function whose results are invalidated by other code's writes to this table."""
     sentences = [f"follow a write to a table, most often to `{table}`."]
-    last_resort = _of_not_following(total, table)
     if table in total["polled"]:
         return f"{sentences[0]} {STOP_POLLING}"
     if query := next((query for query in blamed if query["table"] == table), None):
@@ -88,7 +87,7 @@ def of_busy_table(total: WorkerRow, table: str, blamed: list[BlamedQuery]) -> st
     if table in total["tables"] and total["misses"]["new"] <= SOLE_KEY_NEW_MAX:
         sentences.append(MOVE_COLUMN)
     advice = sentences[0]
-    for sentence in *sentences, last_resort:
+    for sentence in *sentences, _of_not_following(total, table):
         if sentence not in advice:
             advice += f" {sentence}"
     return advice

@@ -31,12 +31,9 @@ def export(api: Any, source: SeriesSource, native: _native.Node) -> None:
     for name in native.stats():
         make = meter.create_observable_gauge if name in GAUGES else meter.create_observable_counter
         make(f"peerage.{name}", [functools.partial(_observe_statistic, api, name)], description=TEXTS[name])
-    collected = _Collected(api, {name: metric.label for name, metric in METRICS.items()})
+    collected = _Collected(api)
     for name, metric in METRICS.items():
-        if metric.is_counter:
-            make = meter.create_observable_counter
-        else:
-            make = meter.create_observable_gauge
+        make = meter.create_observable_counter if metric.is_counter else meter.create_observable_gauge
         make(f"peerage.function.{name}", [functools.partial(collected.observe, name)], description=metric.help)
 
 
@@ -50,26 +47,24 @@ def _observe_statistic(api: Any, name: str, _options: object) -> list[Any]:
 class _Collected:
     """Shares one reading of all nodes among all metrics of a collection, because a reading visits every function."""
 
-    def __init__(self, api: Any, metrics: dict[str, str]) -> None:
-        """Start without a reading. `metrics` maps each metric to the name of its third label."""
+    def __init__(self, api: Any) -> None:
         self._api = api
-        self._metrics = metrics
         self._unread: dict[str, dict[tuple[str, ...], float]] = {}
 
     def observe(self, metric: str, _options: object) -> list[Any]:
         """Return the observations of one metric. A metric that is asked for again begins a new reading."""
         values = self._unread.pop(metric, None)
         if values is None:
-            unread = _read_all(list(self._metrics))
+            unread = _read_all()
             values = unread.pop(metric)
             self._unread = unread
-        label = self._metrics[metric]
+        label = METRICS[metric].label
         return [self._api.Observation(value, _attributes(label, *labels)) for labels, value in values.items()]
 
 
-def _read_all(metrics: list[str]) -> dict[str, dict[tuple[str, ...], float]]:
+def _read_all() -> dict[str, dict[tuple[str, ...], float]]:
     """Return each metric's values by address and labels. Nodes without an address are added up."""
-    values: dict[str, dict[tuple[str, ...], float]] = {metric: defaultdict(float) for metric in metrics}
+    values: dict[str, dict[tuple[str, ...], float]] = {metric: defaultdict(float) for metric in METRICS}
     for source, native in list(_sources.items()):
         address = native.address()
         for point in source.read_series():

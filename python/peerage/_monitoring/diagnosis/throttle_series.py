@@ -47,19 +47,16 @@ class _Counters:
 
     def __init__(self) -> None:
         self.values = dict.fromkeys(COUNTERS, 0)
-        self._last_read: dict[str, Report] = {}  # by name
-
-    def follows(self, name: str) -> bool:
-        return name in self._last_read
+        self.last_read: dict[str, Report] = {}  # by name
 
     def follow(self, reports: Sequence[Report]) -> None:
         """Add what the engine has counted since the last reports. A lower count means that it has restarted at zero."""
         for report in reports:
             for field in COUNTERS:
-                before = self._last_read.get(report["name"], {}).get(field, 0)
+                before = self.last_read.get(report["name"], {}).get(field, 0)
                 self.values[field] += report[field] - before if report[field] >= before else report[field]
         if reports:
-            self._last_read = {report["name"]: report for report in reports}
+            self.last_read = {report["name"]: report for report in reports}
 
 
 class ThrottleSeries:
@@ -77,21 +74,16 @@ class ThrottleSeries:
         """Return the values of each label, in the form of a report. A label that has appeared is always returned."""
         with self._lock:
             stats = self._read_stats()  # read these first, or OTHER would get the callers that came in between
-            by_label = self._group(self._read_reports())
+            by_label: dict[str, list[Report]] = {}
+            for report in self._read_reports():
+                if (label := self._label_of(report)) is not None:
+                    by_label.setdefault(label, []).append(report)
             self._reserve_labels(by_label)
             rows = [self._labelled_row(label, by_label.pop(label, [])) for label in self._labelled]
             if by_label or not self._labels_left():
                 others = [report for reports in by_label.values() for report in reports]
                 rows.append(self._other_row(stats, rows, others))
             return rows
-
-    def _group(self, reports: Sequence[Report]) -> dict[str, list[Report]]:
-        """Return the reports by the label that they would get."""
-        by_label: dict[str, list[Report]] = {}
-        for report in reports:
-            if (label := self._label_of(report)) is not None:
-                by_label.setdefault(label, []).append(report)
-        return by_label
 
     def _label_of(self, report: Report) -> str | None:
         name: str = report["name"]
@@ -106,7 +98,7 @@ class ThrottleSeries:
             self._labelled[name] = _Counters()
             return name
         shared = facts.declared + SHARED
-        is_followed = shared in self._labelled and self._labelled[shared].follows(name)
+        is_followed = shared in self._labelled and name in self._labelled[shared].last_read
         return shared if was_blocked or is_followed or (is_of_model and report.get("pattern")) else None
 
     def _labels_left(self) -> int:

@@ -179,6 +179,6 @@ def commonest_first(counts: dict[str, int]) -> dict[str, int]:
     return dict(sorted((item for item in counts.items() if item[1]), key=lambda item: (-item[1], item[0])))
 
 
-def reason_ago_s(workers: Sequence[TrafficRow], reason: str) -> float | None:
-    """Return the seconds since the last request with this reason."""
-    return min((each.ago_seconds for each in _requests_of(workers) if each.reason == reason), default=None)
+def reason_ago_s(workers: Sequence[TrafficRow], reason: str) -> float:
+    """Return the seconds since the last request with this reason, or 0 if there was none."""
+    return min((each.ago_seconds for each in _requests_of(workers) if each.reason == reason), default=0.0)

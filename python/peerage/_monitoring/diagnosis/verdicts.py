@@ -93,10 +93,9 @@ def _judge(subject: Subject, rows: list[WorkerRow]) -> Row:
     if is_judged and not loss and why not in (None, "absorbed") and _is_costly(total):
         loss = f"Caching loses time: {gain.describe_costly_hit(total)}"
     blamed = queries.blame(total) if is_judged else []
-    errors = total["errors"]
     requests = total["traffic"] if subject.kind == "origin" else []
     troubled = kinds.judge(requests, total["failure"])
-    waited = bounded_waits(total["waited"], total["requests"] - total["hits"] - errors)
+    waited = bounded_waits(total["waited"], total["requests"] - total["hits"] - total["errors"])
     return Row(
         cache=subject.cache,
         name=subject.name,
@@ -105,7 +104,7 @@ def _judge(subject: Subject, rows: list[WorkerRow]) -> Row:
         requests=total["requests"],
         hits=total["hits"] + waited,
         waited=waited,
-        errors=errors,
+        errors=total["errors"],
         failure=total["failure"],
         has_recovered=failures.has_recovered(total),
         runs=total["runs"],
