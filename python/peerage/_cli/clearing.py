@@ -66,9 +66,7 @@ def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]
         kind = "folder" if target.path.endswith("/*") else "path" if target.path else "origin"
         return kind, generations.drop(node, target)
     found = known.ask(node, name, "")
-    meant = _meanings(name, found)
-    if not meant.functions and not meant.caches:
-        _add_stored(node, name, meant)
+    meant = _meanings(node, name, found)
     if meant.caches and with_set_values:
         # Django's own `clear()` also drops cached pages. In doubt, drop them: they can be rendered again.
         if is_of_django(name) and not found.is_without_pages:
@@ -85,19 +83,17 @@ def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]
     raise Unknown(f"no function or cache {checks.shown(name)}; known: {listed or 'none'}")
 
 
-def _meanings(name: str, found: known.Known) -> Meanings:
-    """Return the key prefixes for `name` that the workers have reported in `found`."""
+def _meanings(node: Node, name: str, found: known.Known) -> Meanings:
+    """Return the key prefixes for `name` that the workers have reported in `found`, or else those in stored keys.
+
+    Stored keys show names that no worker can report: all workers are stopped, or only guests import the function.
+    """
     caches = {
         Names(name, version or None, copies=copies).prefix for version in found.versions for copies in (True, False)
     }
-    return Meanings(set(map(bytes.fromhex, found.functions)), caches, set(found.names))
-
-
-def _add_stored(node: Node, name: str, meant: Meanings) -> None:
-    """Add the prefixes and names that occur in stored keys to `meant`.
-
-    This finds names that no worker can report: all workers are stopped, or only guests import the function.
-    """
+    meant = Meanings(set(map(bytes.fromhex, found.functions)), caches, set(found.names))
+    if meant.functions or meant.caches:
+        return meant
     request = pages.ListRequest(b"", None, owned_only=False)
     starts = {
         start.groups()
@@ -114,6 +110,7 @@ def _add_stored(node: Node, name: str, meant: Meanings) -> None:
             meant.caches.add(cache)
         if function and function_name == name:
             meant.functions.add(cache + b":" + function)
+    return meant
 
 
 def _name_of(part: bytes) -> str:

@@ -38,8 +38,8 @@ import os
 import secrets
 import sys
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from .. import _native
@@ -49,13 +49,13 @@ from .._monitoring import replica_health
 from . import redis_values
 from .._config import env_file, environment
 from . import clearing, explaining as explain_command, patterns, throttling
-from .output import escape_what_the_locale_lacks, print_json, print_table, say
+from .output import escape_what_the_locale_lacks, print_json, print_table, say, span
 from .._base.log_lines import printable
 from .._base.seam import is_absent_feature
 from .._native import Error, SettingError
 from .._cache.asking import Report
-from .._node.processes._probes import OTHER_RELEASE, PROVEN, Seen, join_address, probe, split_address
-from .doctor import SLOW_S, THREADS, Doctor, Finding, round_trip, span
+from .._node.processes._probes import OTHER_RELEASE, PROVEN, Seen, join_address, split_address
+from .doctor import SLOW_S, Doctor, Finding, probe_all, round_trip
 from .._monitoring.fleet import Fleet
 from .._monitoring import schedule_status
 from .._coordination.owned._upstream import command as hold
@@ -72,6 +72,10 @@ STATES = (*LIVE, "dead", "left")
 
 class Wrong(Exception):
     """Wrong usage: its text goes to standard error, and the exit code is 2."""
+
+
+class Nobody(Exception):
+    """No peer answers, and the exit code is 1. Its text, if any, is further advice."""
 
 
 # -- an observer of the fleet ----------------------------------------------------------------------
@@ -99,9 +103,13 @@ def join_or_stand_in(env: Mapping[str, str]) -> Peers:
 
 
 @contextlib.contextmanager
-def leaving(peers: Peers, *wrong: type[Exception]) -> Iterator[Peers]:
-    """Close the node after the block. The exceptions in `wrong` mean wrong usage."""
+def leaving(peers: Peers, *wrong: type[Exception], may_be_alone: bool = False, advice: str = "") -> Iterator[Peers]:
+    """Close the node after the block. The exceptions in `wrong` mean wrong usage.
+
+    Raise Nobody with the `advice` if the node has neither peers nor the files of stopped workers, unless it `may_be_alone`."""
     try:
+        if not (may_be_alone or others(peers) or peers._node.works_on_snapshots):
+            raise Nobody(advice)
         yield peers
     except wrong as error:
         raise Wrong(str(error)) from None
@@ -113,49 +121,27 @@ def others(peers: Peers) -> list[Any]:
     return [m for m in peers.members() if not m.self and not m.observer]
 
 
-def nobody(as_json: bool, advice: str = "") -> int:
-    if as_json:
-        print_json({"error": "no peer answers"})
-    else:
-        print(f"peerage: no peer answers; `peerage doctor` finds out why{advice}", file=sys.stderr)
-    return NOT_WELL
-
-
 # -- status ----------------------------------------------------------------------------------------
 
 
-def member_lists(given: Mapping[str, Any], addresses: Sequence[str]) -> dict[str, list[Seen] | None]:
-    """The members that each node sees; None: it did not answer."""
-    with ThreadPoolExecutor(THREADS) as pool:
-        found = list(pool.map(lambda address: probe(given, address), addresses))
-    return {a: f.seen if f.stage == PROVEN else None for a, f in zip(addresses, found)}
-
-
-def not_joined(env: Mapping[str, str], tables: Mapping[str, list[Seen] | None]) -> list[dict[str, Any]]:
+def not_joined(it: Doctor, tables: Mapping[str, list[Seen] | None]) -> list[dict[str, Any]]:
     """Nodes that have the same secret and are on hosts of PEERS, but have not joined these members. PEERS may name a
     member by another address than its own."""
     known = {split_address(address)[0] for address in tables}
     joined = {m.node_id for table in tables.values() for m in table or () if STATES[m.state] in LIVE}
-    it = Doctor(env, lambda found: None)
-    it.settings()
     addresses = [join_address(host, port) for _, host, ports in it.targets()[1:] if host not in known
                  for port in ports]  # fmt: skip
-    with ThreadPoolExecutor(THREADS) as pool:
-        found = list(pool.map(lambda address: probe(it.given, address), addresses))
     return [{"address": address, "state": "apart", "answers": True,
              "round_trip_ms": round(round_trip(address) * 1000)}
-            for address, probed in zip(addresses, found)
+            for address, probed in probe_all(it.given, addresses)
             if probed.stage == PROVEN and probed.node_id not in joined]  # fmt: skip
 
 
-def incompatible(env: Mapping[str, str], members: Sequence[str]) -> list[dict[str, Any]]:
+def incompatible(it: Doctor, members: Sequence[str]) -> list[dict[str, Any]]:
     """Nodes of a release that can't join, on this host and on those of PEERS."""
-    it = Doctor(env, lambda found: None)
-    it.settings()
     addresses = sorted({join_address(host, port) for _, host, ports in it.targets() for port in ports} - {*members})
-    with ThreadPoolExecutor(THREADS) as pool:
-        found = list(pool.map(lambda address: probe(it.given, address), addresses))
-    by_id = {probed.node_id or address: address for address, probed in zip(addresses, found) if probed.stage == OTHER_RELEASE}
+    by_id = {probed.node_id or address: address for address, probed in probe_all(it.given, addresses)
+             if probed.stage == OTHER_RELEASE}
     return [{"address": address, "state": "incompatible", "answers": True} for address in by_id.values()]
 
 
@@ -167,10 +153,7 @@ def compare(tables: Mapping[str, list[Seen] | None]) -> dict[str, dict[str, list
     """For each node: the members that it does not see although at least half of the nodes do, and those that
     it sees although fewer do."""
     seen = {address: live_in(table) for address, table in tables.items() if table is not None}
-    counts: dict[str, int] = {}
-    for members in seen.values():
-        for address in members:
-            counts[address] = counts.get(address, 0) + 1
+    counts = Counter(address for members in seen.values() for address in members)
     common = {address for address, n in counts.items() if 2 * n >= len(seen)}
     return {
         address: {"lacks": sorted(common - members), "extra": sorted(members - common)}
@@ -227,15 +210,18 @@ def row(told: Mapping[str, Any]) -> list[str]:
 
 def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     given = environment.checked(env)
-    with leaving(join_fleet(env)) as observer:
-        of_other_release = incompatible(env, [m.address for m in observer.members()])
+    with leaving(join_fleet(env), may_be_alone=True) as observer:
+        it = Doctor(env)
+        it.settings()
+        of_other_release = incompatible(it, [m.address for m in observer.members()])
         if not others(observer) and not of_other_release:
-            return nobody(options.json)
+            raise Nobody
         until = time.monotonic() + SETTLED_S
         while True:
             roles = {m.address: "guest" if m.guest else "worker" for m in others(observer)}
             members = list(roles)
-            tables = member_lists(given, members)
+            # The members that each node sees; None: it did not answer.
+            tables = {address: found.seen if found.stage == PROVEN else None for address, found in probe_all(given, members)}
             differences = compare(tables)
             known = all(live_in(table or []) == set(members) for table in tables.values())
             if (known and agree(tables, differences)) or time.monotonic() > until:
@@ -248,7 +234,7 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         replication = replica_health.total([told_stats.numbers(said) for _, said in ask("counters", b"", True)])
         awaited = [host for _, said in ask("awaited", b"", True) for host in told_stats.numbers(said)]
     told = [describe(address, tables, differences) | {"role": roles[address]} for address in members]
-    others_there = not_joined(env, tables) + of_other_release
+    others_there = not_joined(it, tables) + of_other_release
     well = agree(tables, differences) and not others_there
     told = [one | {"coordinator": one["address"] == coordinator} for one in told + others_there]
     if options.json:
@@ -274,9 +260,9 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 def owner(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     with leaving(join_fleet(env)) as peers:
-        ranks = peers._node.native.owner(options.channel.encode()) if others(peers) else []
+        ranks = peers._node.native.owner(options.channel.encode())
     if not ranks:
-        return nobody(options.json)
+        raise Nobody
     roles = ("owner", "backup", "third")
     told = [{"role": role, "address": member.address, "score": f"{score:016x}"}
             for role, (member, score) in zip(roles, ranks)]  # fmt: skip
@@ -289,13 +275,11 @@ def owner(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 def explain(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     with leaving(join_fleet(env), Unknown, ValueError) as peers:
-        if not others(peers):
-            return nobody(options.json)
         explanation = explain_command.ask(peers, options)
     if options.json:
         print_json(explanation.described())
     else:
-        explanation.show(span)
+        explanation.show()
     return WELL
 
 
@@ -304,8 +288,6 @@ def delete(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         if peers._node.works_on_snapshots and ("=" in options.key or not others(peers)):
             patterns.delete_stored(peers, options)
             return WELL
-        if not others(peers):
-            return nobody(options.json)
         found, *_ = places = patterns.find(peers, options)
         report = Report.merged(explaining.delete(peers._node, place, options.channel) for place in places)
     if options.json:
@@ -323,8 +305,6 @@ def delete(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 def clear(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     with leaving(join_or_stand_in(env), Unknown, ValueError) as peers:
         in_files = peers._node.works_on_snapshots
-        if not others(peers) and not in_files:
-            return nobody(options.json)
         kind, report = clearing.clear(peers._node, options.name, with_set_values=options.all)
     if options.json:
         print_json({"name": options.name, "kind": kind, "acknowledged": report.acknowledged, "unreached": report.unreached})
@@ -342,8 +322,6 @@ def clear(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 def by_pattern(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     with leaving(join_or_stand_in(env), Unknown, ValueError) as peers:
-        if not others(peers) and not peers._node.works_on_snapshots:
-            return nobody(options.json)
         (patterns.list_keys if options.command == "keys" else patterns.delete_keys)(peers, options)
     return WELL
 
@@ -352,8 +330,6 @@ def invalidate_tables(options: argparse.Namespace, env: Mapping[str, str]) -> in
     from . import tables as tables_command
 
     with leaving(join_or_stand_in(env), ValueError) as peers:
-        if not others(peers) and not peers._node.works_on_snapshots:
-            return nobody(options.json)
         return WELL if tables_command.invalidate(peers._node, options) else NOT_WELL
 
 
@@ -363,17 +339,13 @@ def throttle(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     except ValueError as error:
         raise Wrong(str(error)) from None
     with leaving(join_or_stand_in(env), Unknown) as peers:
-        if not others(peers) and not peers._node.works_on_snapshots:
-            return nobody(options.json)
         return WELL if throttling.carry_out(peers, order) else NOT_WELL
 
 
 def upstreams(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     from . import upstreams as upstreams_command
 
-    with leaving(join_or_stand_in(env)) as peers:
-        if not others(peers) and not peers._node.works_on_snapshots:
-            return nobody(options.json, upstreams_command.IF_ENDED)
+    with leaving(join_or_stand_in(env), advice=upstreams_command.IF_ENDED) as peers:
         upstreams_command.show(peers._node, options)
     return WELL
 
@@ -387,8 +359,6 @@ def top(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     if not options.json and not (sys.stdin.isatty() and sys.stderr.isatty()):      # Textual draws on standard error
         raise Wrong("top needs a terminal, but its input or output is redirected; use top --json")
     with leaving(join_fleet(env)) as peers:
-        if not others(peers):
-            return nobody(options.json)
         fleet = Fleet(peers._node)
         if options.json:
             print_json(fleet.snapshot())
@@ -400,7 +370,7 @@ def top(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 def dashboard(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     from . import dashboard as dashboard_command
 
-    with dashboard_command.listen(options, env) as server, leaving(join_fleet(env)) as peers:
+    with dashboard_command.listen(options, env) as server, leaving(join_fleet(env), may_be_alone=True) as peers:
         dashboard_command.serve(server, peers, as_json=options.json)
     return WELL
 
@@ -433,7 +403,7 @@ def tell(found: Finding) -> None:
 
 
 def doctor(options: argparse.Namespace, env: Mapping[str, str]) -> int:
-    it = Doctor(env, (lambda found: None) if options.json else tell)
+    it = Doctor(env) if options.json else Doctor(env, tell)
     it.examine()
     if options.json:
         print_json({"well": not it.faults, "findings": [found._asdict() for found in it.findings]})
@@ -490,33 +460,25 @@ def parser() -> argparse.ArgumentParser:
         ("doctor", doctor, asking, "find out why nodes do not find each other, and how to fix it"),
         ("migrate", migrate, asking, "convert the values that earlier releases stored in Redis"),
     ):
-        command = commands.add_parser(name, parents=[parent], help=text, description=text)
-        command.set_defaults(run=run)
-        if run is by_pattern:
-            patterns.add_arguments(command, needs_pattern=name != "keys")
-        if name == "clear":
-            clearing.add_arguments(command)
-        if run is invalidate_tables:
-            command.add_argument("tables", metavar="TABLE", nargs="*", help="a changed table or view; without any, all tables")
-        if run is dashboard:
-            command.add_argument("--listen", metavar="[HOST:]PORT", default="9946", help="by default 127.0.0.1:9946")
-            command.add_argument("--password-file", metavar="FILE", help="a file with the password, which any address "
-                                 f"but loopback needs; or set {environment.PASSWORD_VARIABLE}")
-        if run is throttle:
-            throttling.add_arguments(command)
-        if run is upstreams:
-            command.add_argument("--draft", action="store_true", help="print a file for PEER_UPSTREAMS, with all in comments")
-        if name == "migrate":
-            command.add_argument("--trust-unsealed", action="store_true",
-                                 help="also values stored without PEER_ENCRYPTION, whose writer can't be verified")
-            command.add_argument("--dry-run", action="store_true", help="count, and change nothing")
-        if name == "owner":
-            command.add_argument("channel", metavar="CHANNEL", help="the channel, as given to the cache")
-        if name in ("explain", "delete"):
-            command.add_argument("key", metavar="KEY", help="a function, such as shop.price, or CACHE=KEY" + (
-                "; or the name of a view or cache" if name == "explain" else ""))
-            command.add_argument("arguments", metavar="ARGUMENT", nargs="*", help="of the function: 7, or number=7")
-            command.add_argument("--channel", help="the channel, if the cache's methods were given one")
+        commands.add_parser(name, parents=[parent], help=text, description=text).set_defaults(run=run)
+    named = commands.choices
+    patterns.add_arguments(named["keys"], needs_pattern=False)
+    patterns.add_arguments(named["delete-pattern"], needs_pattern=True)
+    clearing.add_arguments(named["clear"])
+    throttling.add_arguments(named["throttle"])
+    named["invalidate-tables"].add_argument("tables", metavar="TABLE", nargs="*", help="a changed table or view; without any, all tables")
+    named["dashboard"].add_argument("--listen", metavar="[HOST:]PORT", default="9946", help="by default 127.0.0.1:9946")
+    named["dashboard"].add_argument("--password-file", metavar="FILE", help="a file with the password, which any address "
+                                    f"but loopback needs; or set {environment.PASSWORD_VARIABLE}")
+    named["upstreams"].add_argument("--draft", action="store_true", help="print a file for PEER_UPSTREAMS, with all in comments")
+    named["migrate"].add_argument("--trust-unsealed", action="store_true",
+                                  help="also values stored without PEER_ENCRYPTION, whose writer can't be verified")
+    named["migrate"].add_argument("--dry-run", action="store_true", help="count, and change nothing")
+    named["owner"].add_argument("channel", metavar="CHANNEL", help="the channel, as given to the cache")
+    for command, further in (named["explain"], "; or the name of a view or cache"), (named["delete"], ""):
+        command.add_argument("key", metavar="KEY", help=f"a function, such as shop.price, or CACHE=KEY{further}")
+        command.add_argument("arguments", metavar="ARGUMENT", nargs="*", help="of the function: 7, or number=7")
+        command.add_argument("--channel", help="the channel, if the cache's methods were given one")
     return made
 
 
@@ -561,6 +523,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except (Wrong, SettingError) as error:
         say(f"peerage: {error}", sys.stderr)
         return WRONG
+    except Nobody as advice:
+        if options.json:
+            print_json({"error": "no peer answers"})
+        else:
+            print(f"peerage: no peer answers; `peerage doctor` finds out why{advice}", file=sys.stderr)
+        return NOT_WELL
     except (Error, OSError) as error:
         say(f"peerage: {error}", sys.stderr)
         return NOT_WELL
@@ -571,7 +539,3 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return WRONG
     except KeyboardInterrupt:
         return 130
-
-
-if __name__ == "__main__":
-    sys.exit(main())

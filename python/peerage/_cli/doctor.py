@@ -27,7 +27,7 @@ import shlex
 import socket
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
@@ -36,11 +36,9 @@ from .._node import told_stats
 from .._config import settings
 from .._monitoring import replica_health, snapshot
 from .._monitoring.fleet import Fleet
-from .._monitoring.judgement import Problem
 from .._config import environment
 from .._native import Error, SettingError
 from .._monitoring import patch_reports as reports
-from .._monitoring.redis_states import REDIS
 from .._peers.plugins import whole_catalog
 from .._peers.peers import Member, Peers
 from .._node.processes import _unknown_server, _unreachable
@@ -53,6 +51,8 @@ from .._node.processes._state import default_directory
 from .._node.processes._state.journal_folder import why_unwritable
 from .._node.processes._state.locked_state import why_locked
 from .._node.processes._state.roster import Roster, find_mixed_workers
+from ..health import REDIS
+from .output import span
 
 SLOW_S = 2 / 3          # longest round trip with which nodes can join: they need three within 2 s
 JOIN_S = 4.0
@@ -87,8 +87,10 @@ def round_trip(address: str) -> float:
     return min(times)
 
 
-def listed(text: str | None) -> list[str]:
-    return [part.strip() for part in (text or "").split(",") if part.strip()]
+def probe_all(given: Mapping[str, Any], addresses: Sequence[str]) -> list[tuple[str, Probed]]:
+    """Probe the addresses concurrently, and return each with its outcome."""
+    with ThreadPoolExecutor(THREADS) as pool:
+        return list(pool.map(lambda address: (address, probe(given, address)), addresses))
 
 
 def is_loopback(host: str) -> bool:
@@ -125,13 +127,6 @@ def refuses_datagrams(address: str) -> bool:
     return False
 
 
-def span(seconds: float) -> str:
-    whole = round(abs(seconds))
-    if whole < 120:
-        return f"{whole} s"
-    return f"{whole // 60} min" if whole < 7200 else f"{whole / 3600:.1f} h"
-
-
 def proves(stats: Mapping[str, int]) -> bool:
     """Has the peer reached us over UDP and over TCP? It is not enough that it lists us as a member: it may
     have heard that from us."""
@@ -151,7 +146,7 @@ def uneven_hosts(members: Iterable[Member]) -> str | None:
 class Doctor:
     """Adds to `findings`, and calls `tell` with each finding at once."""
 
-    def __init__(self, env: Mapping[str, str], tell: Callable[[Finding], Any]) -> None:
+    def __init__(self, env: Mapping[str, str], tell: Callable[[Finding], Any] = lambda found: None) -> None:
         self.env = env
         self.tell = tell
         self.findings: list[Finding] = []
@@ -184,7 +179,7 @@ class Doctor:
         if self.settings():
             self._fleet()
         fleet = snapshot.take(snapshot.combine(self.surveys)) if self.surveys else {"problems": [], "usage": []}
-        self._report_problems([Problem(**problem) for problem in fleet["problems"]])
+        self._report_problems(fleet["problems"])
         if "holder" in self.given:
             from .._coordination.owned._upstream.checkup import finding
 
@@ -203,14 +198,14 @@ class Doctor:
                 self.find("note", "functions", "loses-time", f"{name}: {row['loss'].removesuffix('.')}",
                           f"For details, run: peerage explain {shlex.quote(name)}")
 
-    def _report_problems(self, problems: list[Problem]) -> None:
+    def _report_problems(self, problems: list[dict[str, str]]) -> None:
         """Report what the dashboard would find wrong with the running fleet."""
         for about in JUDGED:
-            found = [problem for problem in problems if problem.about == about and problem.kind not in PROBED]
+            found = [problem for problem in problems if problem["about"] == about and problem["kind"] not in PROBED]
             for problem in found[:PROBLEMS_SHOWN]:
-                self.find("note", about, problem.kind, problem.said, problem.fix)
+                self.find("note", about, problem["kind"], problem["said"], problem["fix"])
             if more := found[PROBLEMS_SHOWN:]:
-                self.find("note", about, more[0].kind, f"Further problems of {about}: {len(more):,}",
+                self.find("note", about, more[0]["kind"], f"Further problems of {about}: {len(more):,}",
                           f"To list them, run: peerage {'throttle' if about == 'throttles' else 'top --json'}")
 
     def _fleet(self) -> None:
@@ -219,10 +214,9 @@ class Doctor:
         targets = self.targets()
         if any(not is_loopback(host) for _, host, _ in targets[1:]):
             self._own_address()
-        with ThreadPoolExecutor(THREADS) as pool:
-            for name, host, ports in targets:
-                self._host(pool, name, host, ports)
-            self._containers(pool)
+        for name, host, ports in targets:
+            self._host(name, host, ports)
+        self._containers()
         self._report_members()
         if self.mixed:
             self.find("fault", "peers", "state-dir", f"only some workers have PEER_STATE_DIR: {self.mixed}",
@@ -263,12 +257,11 @@ class Doctor:
         lines = [line for record in logged.buffer if "redis" in (line := record.getMessage()).lower()]
         if full := [line for line in lines if "is full" in line]:
             self.find("fault", "redis", "redis-full", full[0], "Raise its maxmemory, or let it evict (docs/operate/hosts-and-redis.md)")
-            return
-        if state == "there":
+        elif state == "there":
             self.find("ok", "redis", "redis", "it is a primary, and takes writes")
-            return
-        self.find("fault", "redis", "redis", lines[-1] if lines else f"Redis is {state}",
-                  "Set PEER_REDIS_URL to a primary or its Sentinels (docs/operate/hosts-and-redis.md), or to off")
+        else:
+            self.find("fault", "redis", "redis", lines[-1] if lines else f"Redis is {state}",
+                      "Set PEER_REDIS_URL to a primary or its Sentinels (docs/operate/hosts-and-redis.md), or to off")
 
     # -- this host ---------------------------------------------------------------------------------
 
@@ -314,7 +307,7 @@ class Doctor:
         elif folder := default_directory.find(self.given):
             self.find("ok", "settings", "state-dir", f"set values are saved in {folder}")
 
-    def _containers(self, pool: ThreadPoolExecutor) -> None:
+    def _containers(self) -> None:
         """The other processes of this PEER_STATE_DIR, at any address."""
         for card in Roster(self.given).cards():
             if card.is_apart:
@@ -322,7 +315,7 @@ class Doctor:
                           "Give both one network and one PEER_SECRET, and each an address of its own (docs/operate/deploy.md)")
             elif card.address and not card.is_guest and card.node_id not in self.met:
                 host, port = split_address(card.address)
-                self._host(pool, card.address, host, [port or self.port])
+                self._host(card.address, host, [port or self.port])
 
     def range(self) -> str:
         return f"{self.port}-{self.port + self.count - 1}"
@@ -362,7 +355,7 @@ class Doctor:
         if own in ("0.0.0.0", "::"):
             own = "127.0.0.1"
         found: list[tuple[str, str, Iterable[int]]] = [("this host", own, everywhere)]
-        for entry in listed(self.given.get("peers")):
+        for entry in filter(None, map(str.strip, (self.given.get("peers") or "").split(","))):
             name, port = split_address(entry)
             try:
                 resolved = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM)
@@ -377,15 +370,13 @@ class Doctor:
 
     # -- one of the others -------------------------------------------------------------------------
 
-    def _host(
-        self, pool: ThreadPoolExecutor, name: str, host: str, ports: Iterable[int]
-    ) -> None:
+    def _host(self, name: str, host: str, ports: Iterable[int]) -> None:
         addresses = [join_address(host, port) for port in ports]
-        probed = list(pool.map(lambda address: probe(self.given, address), addresses))
-        there = [(a, p) for a, p in zip(addresses, probed) if p.stage != UNREACHED]
+        probed = probe_all(self.given, addresses)
+        there = [(a, p) for a, p in probed if p.stage != UNREACHED]
         if not there:
             if name != "this host":
-                self._unreached(name, {p.error for p in probed}, addresses)
+                self._unreached(name, {p.error for _, p in probed}, addresses)
             return
         hidden: Finding | None = None
         # Several fleets may share a host. It is a fault only if none of them is ours.
@@ -520,7 +511,7 @@ class Doctor:
 
     def _journal(self, observer: Peers, address: str) -> None:
         answers = observer._node.native.inquire("counters", b"", True)
-        counts = replica_health.total([told_stats.read(said)[1] for other, said in answers if said and other == address])
+        counts = replica_health.total([told_stats.numbers(said) for other, said in answers if other == address])
         if fault := replica_health.journal_fault(counts):
             self.find("fault", address, "journal", fault, 'Search its log for "The journal"')
         elif note := replica_health.unkept_elsewhere(counts):

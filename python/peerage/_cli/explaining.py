@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import difflib
-from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from .._adapters.http.urls import target_of
@@ -16,7 +15,7 @@ from .._monitoring.typed_keys import NEAR, Unknown
 from .._node.node import Node
 from .._peers.peers import Peers
 from . import patterns, usage_report
-from .output import print_table, say
+from .output import print_table, say, span
 
 
 class Explanation(NamedTuple):
@@ -32,14 +31,13 @@ class Explanation(NamedTuple):
             described |= {"name": self.report.name, "usage": self.report.rows, "without_usage": self.report.silent}
         return described
 
-    def show(self, span: Callable[[float], str]) -> None:
-        """Print the explanation. `span` formats a duration in seconds."""
+    def show(self) -> None:
+        """Print the explanation."""
         if self.place and self.place.key:
             say(str(self.place.key))
             say(self.place.would)
             print()
-            holders = [_cells(worker, span) for worker in self.place.workers]
-            print_table(("WORKER", "ROLE", "VALUE", "AGE", "EXPIRES IN"), holders)
+            print_table(("WORKER", "ROLE", "VALUE", "AGE", "EXPIRES IN"), list(map(_cells, self.place.workers)))
         elif self.place:  # there is no key, only the reason why the function or view is not cached
             say(self.place.would)
         if self.place and self.report:
@@ -48,16 +46,11 @@ class Explanation(NamedTuple):
             self.report.show()
 
 
-def _cells(worker: Worker, span: Callable[[float], str]) -> list[str]:
+def _cells(worker: Worker) -> list[str]:
     """Return a worker's row in the table of a key's holders."""
-    if worker.ttl_s is None:
-        ends = "never"
-    else:
-        ends = span(worker.ttl_s)
+    value = ["none", "", ""]
     if worker.has:
-        value = [f"{worker.bytes} bytes", span(worker.age_s), ends]
-    else:
-        value = ["none", "", ""]
+        value = [f"{worker.bytes} bytes", span(worker.age_s), "never" if worker.ttl_s is None else span(worker.ttl_s)]
     return [worker.address, worker.role or "copy", *value]
 
 
@@ -75,7 +68,7 @@ def ask(peers: Peers, options: argparse.Namespace) -> Explanation:
         report = usage_report.ask(node, name)
         if report.rows or _is_declared(node, name):
             return Explanation(None, report)
-        raise Unknown(f"{error}{_similar_views(node, name)}") from None
+        raise Unknown(f"{error}{_similar(node, name, 'view')}") from None
     is_whole_key = bool(place.key) and any(sign in name for sign in ":=")
     return Explanation(place, None if options.arguments or is_whole_key else usage_report.ask(node, name))
 
@@ -86,11 +79,7 @@ def _ask_about_origin(node: Node, url: str) -> usage_report.UsageReport:
     report = usage_report.ask(node, name)
     if report.rows or report.silent:
         return report
-    known_names = {row["name"] for row in inquiry.ask_fleet(node) if row["kind"] == "origin"}
-    text = f"no shielded client with a cache has called {name}"
-    if near := difflib.get_close_matches(name, known_names, NEAR):
-        text += f"; among the origins there is {', '.join(near)}"
-    raise Unknown(text)
+    raise Unknown(f"no shielded client with a cache has called {name}{_similar(node, name, 'origin')}")
 
 
 def _is_declared(node: Node, name: str) -> bool:
@@ -99,10 +88,8 @@ def _is_declared(node: Node, name: str) -> bool:
     return bool(found.functions or found.versions)
 
 
-def _similar_views(node: Node, name: str) -> str:
-    """Return a suffix for an error message that suggests views with a similar name, or "" if there are none."""
-    views = {row["name"] for row in inquiry.ask_fleet(node) if row["kind"] == "view"}
-    near = difflib.get_close_matches(name, views, NEAR)
-    if not near:
-        return ""
-    return f"; among the views there is {', '.join(near)}"
+def _similar(node: Node, name: str, kind: str) -> str:
+    """Return a suffix for an error message that suggests views or origins with a similar name, or ""."""
+    names = {row["name"] for row in inquiry.ask_fleet(node) if row["kind"] == kind}
+    near = difflib.get_close_matches(name, names, NEAR)
+    return f"; among the {kind}s there is {', '.join(near)}" if near else ""

@@ -22,6 +22,14 @@ def say(line: str, file: TextIO | None = None) -> None:
     print(printable(line), file=file)
 
 
+def span(seconds: float) -> str:
+    """Format the size of a duration in seconds, minutes or hours."""
+    whole = round(abs(seconds))
+    if whole < 120:
+        return f"{whole} s"
+    return f"{whole // 60} min" if whole < 7200 else f"{whole / 3600:.1f} h"
+
+
 def print_table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
     """Print a table as plain columns that awk can read. On a terminal, rich draws it, if rich is installed."""
     rows = [[printable(cell) for cell in row] for row in rows]

@@ -8,23 +8,26 @@ import json
 import os
 import sys
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TypeVar
+from itertools import chain
+from urllib.parse import unquote
 
 from .._base import checks
 from .._base.log_lines import printable
 from .._cache import deletions as deletions
 from .._cache.asking import change
 from .._cache.cache import Cache
+from .._cache.listing import pages
 from .._cache.listing.glob import checked, escape
 from .._cache.listing.search import KeySearch
+from .._keys.keys import READABLE_BYTES, Key, Names
 from .._monitoring import explain, known
 from .._monitoring.typed_keys import Unknown
+from .._node.node import Node
 from .._peers.peers import Peers
 from ..integrations._flask_keys import MARKERS, SEPARATOR
-from . import stored, usage_report
+from . import usage_report
 from .output import print_json, say
 
-T = TypeVar("T")
 CACHELIB = "cachelib"  # the cache of Flask-Caching, whose keys are stored with a prefix
 
 
@@ -47,14 +50,6 @@ def add_arguments(command: argparse.ArgumentParser, *, needs_pattern: bool) -> N
     command.add_argument("--channel", help="the channel, if the cache's methods were given one")
 
 
-def _caches(peers: Peers, options: argparse.Namespace, varies: bool) -> list[Cache]:
-    """Return the named cache twice, with and without copies, so that an operator need not know which kind it is."""
-    vary = (lambda: None) if varies else ()  # any function will do, because the search covers all variants
-    return [
-        peers.cache(options.cache, version=options.cache_version, vary=vary, copies=copies) for copies in (True, False)
-    ]
-
-
 def _search(cache: Cache, pattern: str | bytes, channel: str | None) -> KeySearch:
     """Return a search for the pattern in all variants of the cache."""
     without = b""
@@ -65,8 +60,8 @@ def _search(cache: Cache, pattern: str | bytes, channel: str | None) -> KeySearc
 
 def _matches(caches: list[Cache], pattern: str | bytes, channel: str | None) -> Iterator[str]:
     """Yield the keys of the caches that match the pattern, as text."""
-    pages = (page for cache in caches for page in _search(cache, pattern, channel).find())
-    return (key if isinstance(key, str) else key.decode("utf-8", "backslashreplace") for page in pages for key in page)
+    found = (page for cache in caches for page in _search(cache, pattern, channel).find())
+    return (key if isinstance(key, str) else key.decode("utf-8", "backslashreplace") for page in found for key in page)
 
 
 def _resolve(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], list[str | bytes]]:
@@ -77,7 +72,9 @@ def _resolve(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], li
     version = options.cache_version or ""
     typed = checked(options.pattern).decode(errors="surrogateescape")
     found = known.ask(peers._node, options.cache, typed)
-    caches = _caches(peers, options, found.versions.get(version, False))
+    vary = (lambda: None) if found.versions.get(version) else ()  # any function will do: a search covers all variants
+    # An operator need not know whether the cache has copies, so both kinds are searched.
+    caches = [peers.cache(options.cache, version=options.cache_version, vary=vary, copies=on) for on in (True, False)]
 
     def has(pattern: str | bytes) -> bool:
         return next(_matches(caches, pattern, options.channel), None) is not None
@@ -140,10 +137,10 @@ def _refuse_untranslated(caches: list[Cache], pattern: str, channel: str | None)
         raise Unknown(f"no key has that name, but there is {checks.shown(key)}: give keys with their prefix")
 
 
-def _only(meanings: Sequence[T]) -> T | None:
+def _only(meanings: Sequence[str]) -> str | None:
     """Return the only item, or None if there is none. Raise Unknown if the typed key is ambiguous."""
     if len(meanings) > 1:
-        raise Unknown(f"several of Django's CACHES have such a key: give {' or '.join(map(str, meanings))}")
+        raise Unknown(f"several of Django's CACHES have such a key: give {' or '.join(meanings)}")
     return meanings[0] if meanings else None
 
 
@@ -211,7 +208,7 @@ def delete_stored(peers: Peers, options: argparse.Namespace) -> None:
     """Delete a key from the files of stopped workers, for `peerage delete`."""
     words = [options.key, *options.arguments]
     spellings = [words, *([key] for key in _prefixed_keys(peers, options))]
-    keys = [key for spelling in spellings for key in stored.keys_of(peers._node, spelling)]
+    keys = [key for spelling in spellings for key in _stored_keys(peers._node, spelling)]
     report = change(peers._node, *deletions.of_keys(keys, options.channel)).report
     cache, _, raw = " ".join(words).partition("=")
     if not report.existed and is_of_django(cache):
@@ -222,3 +219,28 @@ def delete_stored(peers: Peers, options: argparse.Namespace) -> None:
         say(f"{' '.join(words)}: deleted from this host's files")
     else:
         say(f"{' '.join(words)}: there was no value in this host's files")
+
+
+def _stored_keys(node: Node, words: Sequence[str]) -> Iterator[Key]:
+    """Yield each stored key that the typed `CACHE=KEY` may stand for, while no worker runs.
+
+    No worker can say how the cache is declared. So the stored keys are searched for the cache's versions, for whether
+    it has copies, and for whether it varies.
+    """
+    cache, _, raw = words[0].partition("=")
+    if not cache or not raw:
+        raise Unknown("only a running worker can make the key of a call: delete it from a script, or give CACHE=KEY")
+    raw = " ".join([raw, *words[1:]])
+    for copies in True, False:
+        start = Names(cache, copies=copies).prefix + b"("
+        versions = {unquote(key[len(start) :].partition(b")")[0]) for key in _starting_with(node, start)}
+        for version in None, *sorted(versions):
+            yield Names(cache, version, copies=copies).key(raw)
+            variant = Names(cache, version, lambda: None, copies).key(raw)
+            if any(_starting_with(node, variant.removesuffix(b"n)")[:READABLE_BYTES])):
+                yield variant
+
+
+def _starting_with(node: Node, prefix: bytes) -> Iterator[bytes]:
+    """Yield the keys in this process's store that start with the prefix."""
+    return chain.from_iterable(pages.read(node, pages.HERE, pages.ListRequest(prefix, None, owned_only=False)))

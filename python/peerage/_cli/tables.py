@@ -27,11 +27,9 @@ def invalidate(node: Node, options: argparse.Namespace) -> bool:
     if options.json:
         print_json({"tables": tables, "acknowledged": report.acknowledged, "unreached": report.unreached})
     else:
-        confirmed = f"; {len(report.acknowledged)} workers confirmed it"
+        where = f"; {len(report.acknowledged)} workers confirmed it"
         if node.works_on_snapshots:
             where = " in this host's files"
-        else:
-            where = confirmed
         say(f"{', '.join(tables) or 'all tables'}: invalidated{where}")
         for address in report.unreached:
             print(f"{address} did not: it may still answer with outdated results", file=sys.stderr)

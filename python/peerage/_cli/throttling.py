@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import difflib
+import json
 import sys
 import time
 from collections.abc import Sequence
@@ -111,17 +112,25 @@ def carry_out(peers: Peers, order: Order) -> bool:
         return True
     name = _find_name(order.name, survey, is_forced=order.is_forced)
     if order.action is None:
-        _show_one(survey, name, as_json=order.as_json)
+        _show_one(survey, name, throttle_text.report(survey.row(name)), as_json=order.as_json)
         return True
-    return _steer(peers, order, name, survey)
+    if order.pause:
+        peers.throttle(name).pause(order.pause)
+        after = _ask(peers)
+    else:
+        peers.throttle(name).resume()
+        after = _ask_until_resumed(peers, name)
+    _show_one(after, name, [f"{name}: {_describe_change(order, survey, after.row(name))}"], as_json=order.as_json)
+    if peers._node.works_on_snapshots:
+        peers.close()  # only a graceful close updates this host's file of throttles
+    return not after.silent
 
 
 def _ask(peers: Peers) -> Survey:
     node = peers._node
-    _, *others = node.native.inquire(throttle_rows.QUESTION, b"", True)
-    answers = dict(others)
+    answers = dict(node.native.inquire("throttles", b"", True)[1:])
     workers = {member.address for member in peers.members() if member.owns and not member.self}
-    reports = saved_reports.complete(node, throttle_rows.decode(answers.values()))
+    reports = saved_reports.complete(node, [each for said in answers.values() if said for each in json.loads(said)])
     return Survey(throttle_rows.merge(reports), sorted(address for address in workers if not answers.get(address)))
 
 
@@ -153,32 +162,22 @@ def _show_all(survey: Survey, *, as_json: bool) -> None:
     _note_silent(survey)
 
 
-def _show_one(survey: Survey, name: str, *, as_json: bool) -> None:
+def _show_one(survey: Survey, name: str, lines: Sequence[str], *, as_json: bool) -> None:
+    """Print the lines about one throttle, and then those of its parts that are blocked."""
     if as_json:
         print_json(survey.describe(name))
         return
-    for line in throttle_text.report(survey.row(name)):
+    for line in lines:
         say(line)
-    _show_narrower_blocks(survey, name)
+    if rows := survey.blocked_parts(name):
+        print()
+        say("These models and patterns are blocked:")
+        _print_rows(rows)
+    if rows := survey.paused_credentials(name):
+        print()
+        say("The upstream has paused these sets of credentials, or routes of theirs:")
+        _print_rows(rows)
     _note_silent(survey)
-
-
-def _steer(peers: Peers, order: Order, name: str, before: Survey) -> bool:
-    if order.pause:
-        peers.throttle(name).pause(order.pause)
-        survey = _ask(peers)
-    else:
-        peers.throttle(name).resume()
-        survey = _ask_until_resumed(peers, name)
-    if order.as_json:
-        print_json(survey.describe(name))
-    else:
-        say(f"{name}: {_describe_change(order, before, survey.row(name))}")
-        _show_narrower_blocks(survey, name)
-        _note_silent(survey)
-    if peers._node.works_on_snapshots:
-        peers.close()  # only a graceful close updates this host's file of throttles
-    return not survey.silent
 
 
 def _ask_until_resumed(peers: Peers, name: str) -> Survey:
@@ -203,17 +202,6 @@ def _describe_change(order: Order, before: Survey, after: Row) -> str:
     if after["breaker_open"]:
         text += ". Its circuit breaker stays open until a trial succeeds"
     return text
-
-
-def _show_narrower_blocks(survey: Survey, name: str) -> None:
-    if rows := survey.blocked_parts(name):
-        print()
-        say("These models and patterns are blocked:")
-        _print_rows(rows)
-    if rows := survey.paused_credentials(name):
-        print()
-        say("The upstream has paused these sets of credentials, or routes of theirs:")
-        _print_rows(rows)
 
 
 def _print_rows(rows: Sequence[Row]) -> None:

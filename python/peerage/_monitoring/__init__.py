@@ -4,7 +4,6 @@
 
 `fleet.py` asks all workers for their figures, and `saved_reports.py` reads what earlier ones have saved. The rest does
 no I/O: `snapshot.py` adds the figures up, and `judgement.py` says what is wrong. `events.py` merges the workers'
-logs, and `ends.py` finds the workers that have ended.
-`joined.py` notes for the health check that a server has been ready. The other modules put replicas, throttles,
-schedules, upstreams, failures and the usage of functions into words.
+logs, and `ends.py` finds the workers that have ended. The other modules put replicas, throttles, schedules, upstreams
+and the usage of functions into words.
 """

@@ -5,7 +5,6 @@ A report always has the counts, the pause and the breaker. A worker omits each o
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any, TypedDict
@@ -15,7 +14,6 @@ from .._throttles._arguments import quota as read_quota
 from .diagnosis.internal import RETRY_AFTER
 from .usage_text import span
 
-QUESTION = "throttles"
 RECENT_S = 60.0  # the monitors show a refusal for this long
 LONG_BLOCK_S = 10.0  # a block that runs longer while callers are refused may have leaked its slot
 SAME_PAUSE_S = 2.0  # workers answer at different moments, so their views of one pause differ by up to this time
@@ -76,11 +74,6 @@ class Row(TypedDict):
     quota_left: int | None  # negative if the quota is overdrawn
 
 
-def decode(answers: Iterable[bytes | None]) -> list[Report]:
-    """Return the reports in the workers' answers to `QUESTION`."""
-    return [report for said in answers if said for report in json.loads(said)]
-
-
 def idle_report(name: str) -> dict[str, Any]:
     """Return the report of a process that has not used the throttle."""
     counts = dict.fromkeys(("running", "waiting", "entered", "refused", "paused_seconds"), 0)
@@ -116,6 +109,8 @@ def sum_up(name: str, reports: list[Report]) -> Row:
     is_open = any(report["breaker_open"] for report in reports)
     limits = _limits(reports)
     quota, quota_left = _quota(reports, limits)
+    failed = _latest(reports, "failure")
+    refused = _latest(reports, "refusal")
     facts = facts_of(name)
     if limits and facts.credentials:  # a name with limits is the application's own, even if it looks derived
         facts = Facts(name)
@@ -134,8 +129,8 @@ def sum_up(name: str, reports: list[Report]) -> Row:
         holder=next((report["holder"] for report in reports if report.get("holder")), None),
         breaker_open=is_open,
         says=_state(paused_s, is_open=is_open),
-        failure=_last_failure(reports),
-        refusal=_last_refusal(reports),
+        failure=Failure(exception=failed["failure"], ago_seconds=failed["failure_ago_seconds"]) if failed else None,
+        refusal=Refusal(reason=refused["refusal"], ago_seconds=refused["refusal_ago_seconds"]) if refused else None,
         oldest=_oldest_block(reports),
         limits=limits,
         quota=quota,
@@ -210,18 +205,6 @@ def _latest(reports: list[Report], field: str) -> Report | None:
     """Return the report in which this field is the most recent."""
     having = [report for report in reports if report.get(field)]
     return min(having, key=lambda report: report[f"{field}_ago_seconds"], default=None)
-
-
-def _last_failure(reports: list[Report]) -> Failure | None:
-    if latest := _latest(reports, "failure"):
-        return Failure(exception=latest["failure"], ago_seconds=latest["failure_ago_seconds"])
-    return None
-
-
-def _last_refusal(reports: list[Report]) -> Refusal | None:
-    if latest := _latest(reports, "refusal"):
-        return Refusal(reason=latest["refusal"], ago_seconds=latest["refusal_ago_seconds"])
-    return None
 
 
 def _oldest_block(reports: list[Report]) -> Block | None:
