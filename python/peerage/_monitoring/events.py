@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from typing import TypedDict
 
-from .figures import EVENTS
 from .usage_text import span
 
 SAME_S = 30  # workers notice an event at different moments, and their clocks may differ, by up to this time
@@ -76,8 +75,3 @@ def _has_seen_start(teller: str, address: str, at: float, starts: Mapping[str, f
     if address in starts and starts[address] <= at:
         return starts[address] > teller_start
     return at > teller_start + MEETING_S
-
-
-def newest(events: Sequence[Event]) -> list[Event]:
-    """Return the newest events, as many as the monitors show."""
-    return list(events[:EVENTS])

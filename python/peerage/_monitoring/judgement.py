@@ -10,8 +10,8 @@ from typing import Any, Literal, NamedTuple
 
 from .._node.processes import _unknown_server
 from .._node.throttle_names import facts_of
-from . import failure_advice, replica_health, throttle_rows, throttle_text, upstream_rows, usage_text
-from .diagnosis import origins, refusals
+from . import replica_health, throttle_rows, throttle_text, upstream_rows, usage_text
+from .diagnosis import cures, origins, refusals
 from .diagnosis.failures import PRESENT_S, RECENT_S
 from .diagnosis.rows import RecentFailure, is_origin
 from .usage_text import ago, span
@@ -278,19 +278,27 @@ def _of_failing(function: Row) -> Problem:
         return problem._replace(said=said, state="refuses callers")
     if failure and failure["exception"] in causes:
         return problem._replace(level="note")
-    return problem._replace(fix=failure_advice.of_function(function, function["throttles"]))
+    return problem._replace(fix=_advice(function))
+
+
+def _advice(row: Row) -> str:
+    """Return what to do about the last failure of a function or an origin."""
+    if refusals.is_refusal(row["failure"]):
+        return throttle_text.refusal_advice(row["throttles"], row["failure"]["ago_seconds"])
+    if is_origin(row["name"]):
+        return origins.failure_advice(row["failure"])
+    return f"Check its upstream. {cures.EXPECT_ANSWERS.replace('`', '').removesuffix('.')}"
 
 
 def _of_failure(level: Level, row: Row) -> Problem:
     name = row.get("label") or usage_text.short_name({"kind": "", **row})
     said = f"{name}{_part_of(row)} last failed with {usage_text.failure(row)}"
-    fix = failure_advice.of_function(row, row["throttles"])
     state = f"last failed with {usage_text.failure(row).partition(';')[0]}"
     if row["failure"]["stale_seconds"]:
         state = f"stale responses hide {row['failure']['exception']}"
     elif _is_shut_out(row):
         level = "note"
-    return Problem(level, "functions", "function-fails", said, fix, _origin_of(name), state, row["part"])
+    return Problem(level, "functions", "function-fails", said, _advice(row), _origin_of(name), state, row["part"])
 
 
 def _failed_besides(fleet: Snapshot, named: Iterable[Row]) -> list[Row]:

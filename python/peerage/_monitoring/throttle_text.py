@@ -163,15 +163,11 @@ def _scope(row: Row) -> str:
     return f"{part}one set of credentials"
 
 
-def _quota_left(row: Row) -> str:
-    if not row["quota"]:
-        return "-"
-    return f"{max(row['quota_left'] or 0, 0):,} of {row['quota']:,}{_debt(row)}"
-
-
 def quota_line(row: Row) -> str:
     """Return what is left of the throttle's quota in words, or "" if it has none."""
-    return _quota_left(row) if row["quota"] else ""
+    if not row["quota"]:
+        return ""
+    return f"{max(row['quota_left'] or 0, 0):,} of {row['quota']:,}{_debt(row)}"
 
 
 def command(name: str, *words: str) -> str:
@@ -188,7 +184,7 @@ COLUMNS: dict[str, Callable[[Row], str]] = {
     "Waiting": lambda row: f"{row['waiting']:,}",
     "Entered": lambda row: f"{row['entered']:,}",
     "Refused": lambda row: f"{row['refused']:,}",
-    "Quota left": _quota_left,
+    "Quota left": lambda row: quota_line(row) or "-",
     "Cause": lambda row: cause(row) or "-",
 }
 
@@ -206,7 +202,7 @@ def report(row: Row) -> list[str]:
     if row["limits"]:
         facts["limits"] = ", ".join(f"{option}={value}" for option, value in row["limits"].items())
     if row["quota"]:
-        facts["quota left"] = _quota_left(row)
+        facts["quota left"] = quota_line(row)
     facts |= {field: f"{row[field]:,}" for field in ("running", "waiting", "entered", "refused")}
     if oldest := row["oldest"]:
         facts["oldest block"] = f"{oldest['place']}, for {span(oldest['seconds'])}"

@@ -5,7 +5,6 @@ A row's state comes from the problems that `judgement.py` finds, and from its ru
 
 from __future__ import annotations
 
-import copy
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypedDict
@@ -90,9 +89,9 @@ def _with_unused_quotas(row: Row, quotas: Mapping[str, str], throttles: Sequence
     return row
 
 
-def with_problems(rows: Sequence[Row], problems: Iterable[Mapping[str, Any]]) -> list[Row]:
-    """Return the rows with the failures and hangs that the top line names."""
-    by_origin = {row["origin"]: copy.deepcopy(row) for row in rows}
+def add_problems(rows: Sequence[Row], problems: Iterable[Mapping[str, Any]]) -> None:
+    """Add the failures and hangs that the top line names to the rows."""
+    by_origin = {row["origin"]: row for row in rows}
     for problem in problems:
         origin = naming(problem["origin"], by_origin)
         if origin is not None and problem["state"] and problem["level"] != "note":
@@ -103,7 +102,6 @@ def with_problems(rows: Sequence[Row], problems: Iterable[Mapping[str, Any]]) ->
             row["advice"] = row["advice"] or (problem["fix"] and f"{problem['fix']}.")
             for own in [each for each in row["parts"] if each["name"] == name]:
                 _add_state(own, problem["state"], problem["level"])
-    return list(by_origin.values())
 
 
 def _add_state(line: Row | Part, state: str, level: str) -> None:

@@ -147,9 +147,8 @@ def _answers(row: Row) -> str:
 
 
 def failure(row: Row) -> str:
-    """Return the class and time of the last failure and the age of the stale results, or "" if none is recent."""
-    if not (last := row.get("failure")):
-        return ""
+    """Return the class and time of the last failure and the age of the stale results."""
+    last = row["failure"]
     text = f"{last['exception']}, {ago(last['ago_seconds'])}"
     if last["stale_seconds"]:
         text += f"; callers get stale results that are up to {duration(last['stale_seconds'])} old"

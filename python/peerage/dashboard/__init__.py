@@ -54,7 +54,10 @@ class Dashboard:
         if scope["type"] == "websocket":
             await send({"type": "websocket.close", "code": 1008})
             return
-        await _send(send, await self._respond(scope))
+        response = await self._respond(scope)
+        headers = [(name.lower().encode(), value.encode()) for name, value in response.headers]
+        await send({"type": "http.response.start", "status": response.status, "headers": headers})
+        await send({"type": "http.response.body", "body": response.body})
 
     async def _respond(self, scope: Scope) -> Response:
         answer: Any = self._allow(scope)
@@ -70,9 +73,3 @@ class Dashboard:
             return moved(scope["path"])
         query = scope.get("query_string", b"").decode("latin-1")
         return await asyncio.to_thread(self._answers.respond, scope["method"], path, query)
-
-
-async def _send(send: Send, response: Response) -> None:
-    headers = [(name.lower().encode(), value.encode()) for name, value in response.headers]
-    await send({"type": "http.response.start", "status": response.status, "headers": headers})
-    await send({"type": "http.response.body", "body": response.body})

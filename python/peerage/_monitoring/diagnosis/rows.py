@@ -253,7 +253,7 @@ def subject_of(row: Row | WorkerRow) -> Subject:
 
 def empty_row(subject: Subject) -> WorkerRow:
     """Return a row in which nothing is counted yet."""
-    return WorkerRow(
+    row: WorkerRow = WorkerRow(
         cache=subject.cache,
         name=subject.name,
         kind=subject.kind,
@@ -273,6 +273,7 @@ def empty_row(subject: Subject) -> WorkerRow:
         traffic=[],
         **COUNTS,  # type: ignore[typeddict-item]
     )
+    return row
 
 
 def for_sending(row: WorkerRow) -> WorkerRow:
@@ -295,9 +296,13 @@ def add_row(total: WorkerRow, row: WorkerRow) -> None:
         total[field] += row.get(field, 0)  # type: ignore[literal-required]
     for cause in CAUSES:
         total["misses"][cause] += row["misses"].get(cause, 0)
-    for by_name in "reasons", "outdated_by", "wide_writes":
-        for name, count in row.get(by_name, {}).items():
-            total[by_name][name] = total[by_name].get(name, 0) + count
+    for counts, added in (
+        (total["reasons"], row.get("reasons")),
+        (total["outdated_by"], row.get("outdated_by")),
+        (total["wide_writes"], row.get("wide_writes")),
+    ):
+        for name, count in (added or {}).items():
+            counts[name] = counts.get(name, 0) + count
     total["tables"] = sorted({*total["tables"], *row.get("tables", ())})
     for table, read in row.get("slices", {}).items():
         # If any worker reads the whole table, its text wins, because "all" sorts before "rows".
