@@ -7,7 +7,7 @@ from rig.shielded import status_of
 
 from peerage._cache import asking
 from peerage._node.writes import Change, Verb
-from peerage.http._caching import unjudged
+from peerage.http._caching import adoption
 
 BRIEF_S = 0.05
 
@@ -49,8 +49,8 @@ def test_an_expired_response_still_hides_a_declared_failure(site, upstream, answ
 @pytest.mark.parametrize("headers", [{}, {"Cache-Control": "no-cache"}], ids=["plain", "no-cache"])
 def test_a_response_does_not_come_back_after_a_403(site, upstream, answers, headers, monkeypatch):
     keys = []
-    take = unjudged.take
-    monkeypatch.setattr(unjudged, "take", lambda *read: keys.append(read[1].key) or take(*read))
+    take = adoption.take_unjudged
+    monkeypatch.setattr(adoption, "take_unjudged", lambda *read: keys.append(read[1].key) or take(*read))
     url = upstream.url + "/good"
     site.client(ttl=BRIEF_S, stale=600).get(url)
     time.sleep(2 * BRIEF_S)

@@ -13,8 +13,8 @@ from rig.shielded import FRESH, Site, begin, outcome, status_of
 
 import peerage
 from peerage.http._caching import coalescing
+from peerage.http._caching.store import REDIS_UP
 from peerage.http._model.calls import Call
-from peerage.http._paths.results import REDIS_UP
 
 BRIEF_S = 0.3
 

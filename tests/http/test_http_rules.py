@@ -11,8 +11,8 @@ from scripted_calls import ScriptedCall
 import peerage
 from peerage._adapters.http.urls import target_of
 from peerage._base.greenlets import run_to_end
-from peerage._native import FRESH, encode_headers, path_spellings
-from peerage.http._caching import s3_deletes
+from peerage._native import FRESH, encode_headers, keyed_headers, path_spellings
+from peerage.http._caching import s3_addresses
 from peerage.http._dispatch import Cover
 from peerage.http._keys import request_keys
 from peerage.http._model import routes, signing_keys
@@ -58,10 +58,10 @@ def test_only_a_star_is_a_wildcard_and_a_pattern_is_spelled_as_a_path(node):
 
 
 def test_a_wildcard_drops_no_credentials_and_only_sentry_is_dropped_from_baggage():
-    keys = request_keys.Keys(Options(ignore_headers=["*", "X-Trace-Token"]), "")
+    options = Options(ignore_headers=["*", "X-Trace-Token"])
     kept = "authorization: 1|baggage: userId=ann|cookie: id=1|x-api-key: 1|x-auth-token: 1"
     given = kept.replace("ann", "ann, sentry-trace_id=7") + "|x-nonce: 1|x-trace-token: 1"
-    assert keys.keyed_headers(headers_of(given)) == headers_of(kept)
+    assert keyed_headers(options.ignored, headers_of(given)) == headers_of(kept)
 
 
 def test_a_write_invalidates_only_its_own_origin_however_that_is_spelled():
@@ -210,7 +210,7 @@ def test_no_header_raises_or_gives_an_impossible_lifetime(seed, node):
     ],
 )
 def test_only_a_batch_of_deletes_lists_further_paths(target, body, paths):
-    assert s3_deletes.listed_targets(f"https://s3{target}", body) == {("https://s3", path) for path in paths}
+    assert s3_addresses.listed_targets(f"https://s3{target}", body) == {("https://s3", path) for path in paths}
 
 
 @pytest.mark.parametrize("seed", seeds(3))

@@ -16,10 +16,10 @@ Each module or folder in this list imports only those below it, and pyproject.to
 - `_registry.py`: finds the shield of a request's client, and that of its origin
 - `_dispatch.py`: says which caches and throttles apply to a request
 - `_shield_settings.py`: the cache, the options and the throttle that one public call has set
-- `_caching/`: the cache's waits and its rarely needed rules
+- `_caching/`: the cache's lookups, its waits and its rarely needed rules
 - `_sending/`: the waits and rarely needed rules of a fetch and its throttles
 - `_keys/`: decides who may get whose response
-- `_paths/`: the generations by which responses are invalidated, and the lookups in the cache
+- `_paths/`: the generations by which responses are invalidated
 - `_routes/`: the counts of observed requests, which `peerage upstreams` shows
 - `_options/`: checks the options
 - `_model/`: the records and rules that all share, without I/O

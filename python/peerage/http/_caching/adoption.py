@@ -1,7 +1,11 @@
-"""Migrates the entries of 0.13.0, whose keys have format 2 and whose values have format 1.
+"""Takes over the entry that a request has under an earlier key. A key is a digest, so only the request can find it.
 
-A key is a digest, so only a request can find its entry. If 0.13.0 created the path's generation, a caller looks for the
-old entry before it fetches. The old key includes `ttl` and `stale`, so those options must be unchanged.
+The option `failed` is part of the key, so a miss also looks up the key without that option, and keeps the response if
+the function accepts it. A marker ensures that each such entry is taken over only once. Otherwise the entry would return
+after a newer response, such as a 403, has ended it.
+
+The keys of 0.13.0 have format 2, and its values format 1. If 0.13.0 created the path's generation, a caller looks for
+the old entry before it fetches. The old key includes `ttl` and `stale`, so those options must be unchanged.
 
 An invalidation can miss such a generation, because the generation is neither listed nor tagged. An invalidation that
 may have missed one therefore ends the migration for its whole origin (http/_paths/directory.py).
@@ -16,22 +20,45 @@ import os
 import time
 
 from ..._adapters.http.headers import value_of
+from ..._base.interruptions import ignoring
 from ..._cache.terms import new_hit
-from ..._native import Hit, encode_headers
+from ..._native import Error, Hit, encode_headers
 from .._keys.request_keys import digest_of_body, keyed_digest
 from .._model import signing_keys
 from .._model.calls import Call
+from .._model.views import ResponseView
 from .._paths import directory
-from .store import Store
+from .._sending import waits
+from .store import STORED_S_MAX, Store
 
 KEY_FORMAT = 2
 ENTRY_FORMAT = 1
 _KEYED_THEN = "x-stripe-client-user-agent"
 
 
-async def find(store: Store, call: Call, generation: bytes) -> Hit | None:
+async def take_unjudged(store: Store, call: Call) -> Hit | None:
+    """Return the entry stored for this read without `failed`, or None. The caller must hold the key's fill lease."""
+    failed = call.front.options.failed
+    if failed is None:
+        return None
+    of_route = call.route, call.origin, os.getpid() if call.route.token else 0
+    digest = call.digest_in(call.front.keys.context_before_failed(store.node.settings.get("secret"), *of_route))
+    hit = await store.find(call.key.replace(call.digest, digest, 1), call)
+    if hit is None:
+        return None
+    status, _, _, headers, body = hit.value[1:6]
+    if not status or failed.ask(ResponseView(call, status, encode_headers(headers), body), None) is not False:
+        return None
+    marker = store.key_of(b"n", b"u" + digest + hit.value[-1].hex().encode())
+    with ignoring(Error):
+        if await store.add(marker, b"", STORED_S_MAX, waits.LOOKUP_S_MIN):
+            return hit
+    return None
+
+
+async def find_former(store: Store, call: Call, generation: bytes) -> Hit | None:
     """Return the converted entry that 0.13.0 has stored for this read in one of its generations, or None."""
-    hit = await store.find_former(_digest_of(store, call) + generation, call)
+    hit = await store.find(store.key_of(b"e", _digest_of(store, call) + generation), call)
     if hit is None or type(hit.value) is not tuple or hit.value[:1] != (ENTRY_FORMAT,):
         return None
     if not await store.read_list(call) or directory.has_changed(store.node, call.origin):

@@ -69,27 +69,14 @@ def start_thread(key: bytes, job: Job, owners: tuple[object, ...]) -> None:
             end()
 
 
-def wait_for(owner: object) -> None:
-    """Wait until the running revalidation threads of a pool or client have ended."""
-    for end in _ends_of(owner):
-        if isinstance(end, threading.Event):
-            end.wait()
-
-
-async def _await_tasks_of(owner: object) -> None:
-    """Wait until this loop's tasks for a pool or client have ended. If the caller is cancelled, so are they."""
-    tasks = [end for end in _ends_of(owner) if isinstance(end, asyncio.Task)]
-    if tasks:
-        loop = asyncio.get_running_loop()
-        await asyncio.gather(*(task for task in tasks if task.get_loop() is loop), return_exceptions=True)
-
-
 def closing_later(close: Callable[..., Any]) -> Callable[..., Any]:
-    """Return a method that closes a pool or client after its revalidations."""
+    """Return a method that closes a pool or client after its revalidation threads have ended."""
 
     def close_after_revalidations(owner: object, *arguments: Any, **options: Any) -> Any:
         try:
-            wait_for(owner)
+            for end in _ends_of(owner):
+                if isinstance(end, threading.Event):
+                    end.wait()
         finally:
             result = close(owner, *arguments, **options)
         return result
@@ -98,11 +85,13 @@ def closing_later(close: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def aclosing_later(close: Callable[..., Any]) -> Callable[..., Any]:
-    """Return an async method that closes a pool or client after its revalidations."""
+    """Return an async method that closes a pool or client after its tasks in this loop. Cancelling it cancels them."""
 
     async def close_after_revalidations(owner: object, *arguments: Any, **options: Any) -> Any:
         try:
-            await _await_tasks_of(owner)
+            if tasks := [end for end in _ends_of(owner) if isinstance(end, asyncio.Task)]:
+                loop = asyncio.get_running_loop()
+                await asyncio.gather(*(task for task in tasks if task.get_loop() is loop), return_exceptions=True)
         finally:
             result = await close(owner, *arguments, **options)
         return result

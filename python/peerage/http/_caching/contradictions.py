@@ -31,6 +31,6 @@ async def heed(etag: bytes, store: Store, call: Call) -> None:
 
 async def _has_other_etag(etag: bytes, store: Store, call: Call) -> bool:
     generation = await store.find_generation(call) if store.is_ready() else b""
-    name = keyed_digest(store.node, (call.url,)) + generation
-    first = generation and await store.find_note(name + _FIRST, call)
-    return bool(first) and (first != etag or bool(await store.find_note(name + _OTHER, call)))
+    key = store.key_of(b"n", keyed_digest(store.node, (call.url,)) + generation)
+    first = generation and await store.find_text(key + _FIRST, call)
+    return bool(first) and (first != etag or bool(await store.find_text(key + _OTHER, call)))

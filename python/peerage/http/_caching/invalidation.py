@@ -21,7 +21,6 @@ from .._paths.callers import TimedCaller
 from .._paths.generations import Paths
 from .._sending import waits
 from . import s3_addresses
-from .s3_deletes import listed_targets
 
 Fleets = Mapping[Node, Collection[bytes]]  # the nodes of a request's shields, each with the names of their caches
 _RETURNED_EARLY = "A write has returned before all workers had its invalidation, because its timeout was running out"
@@ -31,7 +30,7 @@ def paths_of_write(call: Call, *, has_succeeded: bool) -> Paths:
     """Return the paths to invalidate. A failed write keeps its parent paths, whose stale lists may hide an outage."""
     named = written_targets(call.url, call.response_headers)
     if "?" in call.url:
-        named |= listed_targets(call.url, call.body) | s3_addresses.renamed_targets(call)
+        named |= s3_addresses.listed_targets(call.url, call.body) | s3_addresses.renamed_targets(call)
     implied = s3_addresses.other_addresses(call, named, with_bucket=has_succeeded)
     return Paths(named, implied, target_of(call.url) if has_succeeded and call.model is None else None)
 

@@ -1,17 +1,20 @@
-"""Finds the other addresses of an object in S3, whose bucket may stand in the host or in the path.
+"""Finds the further objects that a write to S3 changes, and the other addresses of an object.
 
-Only an AWS hostname shows which of the two styles a request uses. For any other host, both styles are assumed.
+A bucket may stand in the host or in the path. Only an AWS hostname shows which of the two styles a request uses. For
+any other host, both styles are assumed.
 """
 
 from __future__ import annotations
 
+import io
 import re
 from collections.abc import Iterable
 from typing import NamedTuple
-from urllib.parse import unquote
+from urllib.parse import parse_qs, unquote
 
 from ..._adapters.http.headers import value_of
 from ..._adapters.http.urls import Target, target_of
+from ..._base.interruptions import expected
 from ..._monitoring.diagnosis import upstreams
 from .._model.calls import Call
 
@@ -57,6 +60,24 @@ def renamed_targets(call: Call) -> set[Target]:
     origin, path = target_of(call.url)
     first = path[1:].partition("/")[0]
     return {Target(origin, f"/{key}") for key in (source, source.partition("/")[2], f"{first}/{source}") if key}
+
+
+def listed_targets(url: str, body: bytes | None) -> set[Target]:
+    """Return the paths of the objects that a DeleteObjects request lists in its body."""
+    if not body or "delete" not in parse_qs(url.partition("?")[2], keep_blank_values=True):
+        return set()
+    from xml.etree import ElementTree
+
+    keys: list[str | None] = []
+    try:
+        for _, element in ElementTree.iterparse(io.BytesIO(body)):
+            if element.tag.rpartition("}")[2] == "Object":
+                keys += (key.text for key in element.iterfind("{*}Key"))
+                element.clear()
+    except expected(ElementTree.ParseError, LookupError, ValueError):  # the last two are for an unknown encoding
+        return set()
+    origin, bucket = target_of(url)
+    return {Target(origin, f"{bucket.removesuffix('/')}/{key}") for key in keys if key}
 
 
 def _buckets_of(own: Target, of_aws: re.Match[str] | None) -> list[_Bucket]:

@@ -22,10 +22,6 @@ class FetchError(Exception):
         super().__init__()
         self.fields: tuple[Any, ...] = tuple(failure)
 
-    @property
-    def failure(self) -> Failure:
-        return Failure(*self.fields)
-
 
 class Failure(NamedTuple):
     """A failed fetch as its waiters see it: a refusal, a response, a transport error, or a response that broke off.
@@ -49,11 +45,6 @@ class Failure(NamedTuple):
         if self.read_timeout_s is None:
             return self.reply is not None
         return call.is_time_over or self.read_timeout_s >= (call.capped_s(call.read_timeout_s) or math.inf)
-
-    def error_for(self, call: Call) -> Exception | None:
-        """Return the library's error that a waiter gets in place of the response or of its body, if there is one."""
-        is_whole = self.reply is not None and self.read_timeout_s is None
-        return None if is_whole else call.errors.make(call, self.name, self.text)
 
 
 def failure_of(fetch: Fetch, reply: Reply | None, *, is_shareable: bool) -> Failure:

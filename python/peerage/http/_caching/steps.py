@@ -7,16 +7,22 @@ An ordinary request needs none of these steps. `Limits` has the steps for thrott
 from __future__ import annotations
 
 import math
+import time
 from typing import Any, NoReturn
 
 from ..._base.interruptions import ignoring
 from ..._base.warn_once import warn_once
+from ..._cache.dependent.runs import enclosing
 from ..._errors import errors
-from ..._native import Error, Hit, Load, LoadTimeout, encode_headers
+from ..._native import Error, Hit, Load, LoadTimeout, encode_headers, generation_tags
+from ..._node.writes import Change, Verb
 from .._keys import unshared_origins
 from .._model import signing_keys
 from .._model.calls import READ_TIMEOUT, WAITED_TOO_LONG, Reply
-from . import adoption, background, contradictions, inflated_bodies, invalidation, unjudged
+from .._paths import generations
+from .._paths.callers import TimedCaller
+from .._sending import waits
+from . import adoption, background, contradictions, inflated_bodies, invalidation
 from .coalescing import Waiter
 from .shared_failures import Failure, FetchError, failure_of
 
@@ -27,7 +33,12 @@ class Steps(Waiter):
     # Lookups.
 
     def depend(self) -> None:
-        self.store.depend_on_paths(self.call)
+        """Let an invalidation of a read also invalidate the result of the caller's cached function."""
+        node = self.store.node
+        tags = generation_tags(self.call.site.tag, self.call.path, generations.is_mixed(node))
+        if (outer := enclosing()) is not None:
+            for key in self.store.generation_keys(self.call):  # clearing a named cache deletes only its own generations
+                outer.add_call(node.native, key, b"", tags, None, b"")
 
     async def is_listed(self) -> bool:
         return bool(await self.store.read_list(self.call))
@@ -52,10 +63,12 @@ class Steps(Waiter):
 
     async def adopt(self, former_generation: bytes | None) -> Hit | None:
         hit = await self.take_unjudged()
-        return hit or (await adoption.find(self.store, self.call, former_generation) if former_generation else None)
+        if hit or not former_generation:
+            return hit
+        return await adoption.find_former(self.store, self.call, former_generation)
 
     async def take_unjudged(self) -> Hit | None:
-        return await unjudged.take(self.store, self.call)
+        return await adoption.take_unjudged(self.store, self.call)
 
     async def prefer_redis(self) -> None:
         for key in *self.store.generation_keys(self.call), self.call.key:
@@ -69,7 +82,15 @@ class Steps(Waiter):
         self.store.node.native.fail(load.load_id, errors.encode(error), None, 0)
 
     async def drop_copies(self, began: float) -> None:
-        await self.store.drop_copies(self.call, began)
+        """Drop the other workers' copies of an entry that a load has replaced. `began` is when that load began."""
+        call = self.call
+        if self.store.node.enabled:
+            with ignoring(Error):
+                await waits.tell(self._renew(began), waits.news_s(call), is_async=call.is_async)
+
+    async def _renew(self, began: float) -> None:
+        renewal = Change(Verb.RENEW, [(self.call.key, b"")], amount=math.ceil((time.monotonic() - began) * 1000))
+        await TimedCaller(self.store.node, is_async=self.call.is_async).change(renewal)
 
     def detach(self, hit: Hit) -> bool:
         """Start a revalidation in the background if there is room for one, and return True.
@@ -96,7 +117,7 @@ class Steps(Waiter):
 
     async def judge_failure(self, trouble: BaseException | None) -> tuple[Any, ...]:
         if isinstance(trouble, FetchError):
-            failure = trouble.failure
+            failure = Failure(*trouble.fields)
         elif isinstance(trouble, LoadTimeout):
             failure = Failure(READ_TIMEOUT, read_timeout_s=math.inf, text=WAITED_TOO_LONG)
         else:
@@ -109,7 +130,10 @@ class Steps(Waiter):
         return failure.concerns(self.call), is_timed, failure.reply, failure.reason
 
     def shared_error(self) -> Exception | None:
-        return self._failure.error_for(self.call)
+        """Return the library's error that a waiter gets in place of the response or of its body, if there is one."""
+        failure = self._failure
+        is_whole = failure.reply is not None and failure.read_timeout_s is None
+        return None if is_whole else self.call.errors.make(self.call, failure.name, failure.text)
 
     def raise_error(self, is_shared: bool) -> NoReturn:
         error = self.shared_error() if is_shared else self.error

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import functools
 import hashlib
 import os
@@ -14,7 +13,6 @@ from ..._adapters.http.urls import Target, target_of
 from ..._base.interruptions import ignoring
 from ..._base.warn_once import warn_once
 from ..._config import settings
-from ..._native import keyed_headers
 from ..._node.node import Node
 from .._model.calls import Call
 from .._model.routes import Route, is_local
@@ -69,22 +67,20 @@ class Keys:
     def __init__(self, options: Options, cache_name: str) -> None:
         self._options = options
         self._cache_name = cache_name
-        self.context_for = functools.lru_cache(_ROUTES_REMEMBERED)(self._make_context)
+        remembered = functools.lru_cache(_ROUTES_REMEMBERED)
+        self.context_for = remembered(functools.partial(self._context_of, options.failed is not None))
+        # This gives the contexts that the same requests have without the option `failed`.
+        self.context_before_failed = remembered(functools.partial(self._context_of, False))
 
-    @functools.cached_property
-    def before_failed(self) -> Keys:
-        """The keys that the same requests have without the option `failed`."""
-        options = copy.copy(self._options)
-        options.failed = None
-        return Keys(options, self._cache_name)
+    def _context_of(
+        self, has_failed_function: bool, secret: settings.Hidden | None, route: Route, origin: str, pid: int
+    ) -> tuple[bytes, bytes]:
+        """Return the digest's secret, and the context hashed with each request. Only private routes use `pid`.
 
-    def keyed_headers(self, headers: Headers) -> Headers:
-        """Return the headers of a request that are part of its key, in the order of their names."""
-        return keyed_headers(self._options.ignored, headers)
-
-    def _make_context(self, secret: settings.Hidden | None, route: Route, origin: str, pid: int) -> tuple[bytes, bytes]:
-        """Return the digest's secret, and the context hashed with each request. Only private routes use `pid`."""
-        context = KEY_FORMAT, self.keyed_route(route, origin, pid), self._options.for_storing
+        `ttl` and `stale` are not part of the key, because they are applied at each read."""
+        options = self._options
+        keyed = options.force, options.ignored_headers, options.ignored_cookies, options.max_body, has_failed_function
+        context = KEY_FORMAT, self.keyed_route(route, origin, pid), repr(keyed)
         return _secret_key(secret), repr(context).encode()
 
     def keyed_route(self, route: Route, origin: str, pid: int) -> tuple[object, ...]:

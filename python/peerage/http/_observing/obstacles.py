@@ -7,8 +7,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from ..._adapters.http.headers import Headers, value_of
-from ..._native import directives, encode_headers
-from .._keys.request_keys import Keys
+from ..._native import directives, encode_headers, keyed_headers
 from .._model import cookies
 from .._options.options import Options
 
@@ -16,7 +15,6 @@ REMEMBERED = 1024
 RANGE = "range"
 
 _DEFAULTS = Options()
-_KEYS = Keys(_DEFAULTS, "")
 _NAME = re.compile(rb"[a-z][a-z0-9_-]{0,39}")
 _OF_AWS_SIGNATURE = b"authorization", b"x-amz-date", b"date", b"user-agent"  # the key has the signer in their place
 
@@ -43,7 +41,7 @@ def of_request(headers: tuple[tuple[object, object], ...]) -> Asked:
 
 
 def _read_request(headers: Headers) -> Asked:
-    hashes = {name: hash(value) for name, value in _KEYS.keyed_headers(headers)}
+    hashes = {name: hash(value) for name, value in keyed_headers(_DEFAULTS.ignored, headers)}
     if value_of(headers, b"authorization").startswith(b"AWS4-"):
         for name in _OF_AWS_SIGNATURE:
             hashes.pop(name, None)

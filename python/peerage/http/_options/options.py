@@ -70,11 +70,6 @@ class Options:
         self.ignored_headers = headers
         self.ignored_cookies = cookies
 
-    @property
-    def for_storing(self) -> str:
-        """The options that are part of the key. `ttl` and `stale` are not, because they are applied at each read."""
-        return repr((self.force, self.ignored_headers, self.ignored_cookies, self.max_body, self.failed is not None))
-
 
 def check_throttle(throttle: object, other_forms: str = "") -> None:
     if not (throttle is None or isinstance(throttle, Throttle) or callable(throttle)):

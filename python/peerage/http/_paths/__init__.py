@@ -2,6 +2,5 @@
 
 - `generations.py`: the keys and tags by which the responses of a path, a folder or an origin are invalidated
 - `directory.py`: the lists that keep the responses of earlier releases reachable
-- `results.py`: looks up entries and generations in the engine, from a thread, a greenlet or a task
 - `callers.py`: asks the node within a time limit
 """

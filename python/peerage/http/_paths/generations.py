@@ -20,7 +20,6 @@ from ..._base.greenlets import run_to_end
 from ..._base.interruptions import expected, ignoring
 from ..._cache import asking
 from ..._cache.integration_api import is_ready
-from ..._keys.keys import Names, without_versions
 from ..._native import ClosedError, Error, generation_tags, has_former_release, path_spellings, target_key
 from ..._node.node import Node
 from ..._node.writes import DELETE, Change, HastyChange, new_tuple
@@ -47,22 +46,12 @@ class Paths(NamedTuple):
         }
 
 
-def cache_of(names: Names) -> bytes:
-    """Return a cache's name without its versions, as it appears in the keys of its generations from 0.14.0."""
-    return without_versions(names.prefix)
-
-
 def is_mixed(node: Node) -> bool:
-    """Return whether the fleet may have a worker of 0.14.0."""
+    """Return whether the fleet may have a worker of 0.14.0. New generations then need the former tag too."""
     try:
         return not is_ready(node) or has_former_release(node.native)
     except expected(ClosedError):
         return False
-
-
-def tags_of(node: Node, origin: str, path: str) -> bytes:
-    """Return the tags of a path's generation. In a mixed fleet they include the one that 0.14.0 drops."""
-    return generation_tags(former_tag(origin), path, is_mixed(node))
 
 
 @functools.lru_cache(directory.ORIGINS_REMEMBERED)
