@@ -7,11 +7,14 @@ from typing import NamedTuple
 from .._adapters.http.urls import target_of
 from .._base.bounded import BoundedDict
 from .._node.node import Node
-from ._caching.invalidation import Fleets
+from ._caching.invalidation import Fleets, invalidate
 from ._caching.store import nodes_with_stores
 from ._model.calls import Call
+from ._paths.generations import Paths
 from ._sending.turns import MODEL_CHARS_MAX, TURNS_REMEMBERED, Turn
 from ._shield_settings import Shield
+
+SAFE_METHODS = "GET", "HEAD", "OPTIONS", "TRACE"
 
 
 class Cover(NamedTuple):
@@ -40,6 +43,13 @@ class Cover(NamedTuple):
             return fleets
         throttle = self.shields[0].throttle_of(target_of(url).origin)
         return dict.fromkeys(nodes_with_stores() if throttle is None else [throttle._node], ())
+
+    async def invalidate(self, url: str, *, with_parents: bool, is_async: bool) -> None:
+        """Invalidate the path of a write that no exchange sees."""
+        own = target_of(url)
+        await invalidate(
+            self.fleets_of(url), Paths({own}, child=own if with_parents else None), None, is_async=is_async
+        )
 
     def turns_of(self, call: Call) -> tuple[Turn, ...]:
         turns: dict[str, Turn] = {}

@@ -14,12 +14,12 @@ from ..._base import between_tests
 from ..._base.interruptions import expected, ignoring
 from ..._node.node import Node
 from .._model.calls import Reply
+from .._model.content_codings import OF_ENCODED_BODY
 
 SHARE_OF_CACHE = 1 / 8
 BODIES_MAX = 256
 _GZIP_BITS = 31
 _TRAILER_BYTES = 8  # the checksum and the size of the inflated body
-_OF_PACKED_BODY = b"content-encoding", b"content-length"
 
 
 class _Body(NamedTuple):
@@ -37,7 +37,7 @@ def for_caller(reply: Reply, node: Node) -> Reply | None:
     body = _inflated(packed, node)
     if body is None:
         return None
-    headers = [header for header in given if header[0].lower() not in _OF_PACKED_BODY]
+    headers = [header for header in given if header[0].lower() not in OF_ENCODED_BODY]
     headers.append((b"Content-Length", b"%d" % len(body)))
     return status, reason, version, headers, body
 

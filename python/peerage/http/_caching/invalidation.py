@@ -36,7 +36,7 @@ def paths_of_write(call: Call, *, has_succeeded: bool) -> Paths:
 
 
 async def invalidate_for(call: Call, paths: Paths) -> None:
-    await invalidate(call.cover.fleets_of(call.url), paths, waits.news_s(call), is_async=call.is_async)
+    await invalidate(call.cover.fleets_of(call.url), paths, call.news_s, is_async=call.is_async)
 
 
 async def invalidate(fleets: Fleets, paths: Paths, wait_s: float | None, *, is_async: bool) -> None:
@@ -56,7 +56,7 @@ def delete_places(node: Node, places: list[Place], call: Call) -> bool | Corouti
             confirmation: Any = _Confirmation(node)
             client.change_many(batch, confirmation)
             contextvars.Context().run(client.run)  # on one host without a journal, this saves a loop iteration
-            confirmed: bool | Coroutine[Any, Any, bool] = confirmation.done() or confirmation.wait(waits.news_s(call))
+            confirmed: bool | Coroutine[Any, Any, bool] = confirmation.done() or confirmation.wait(call.news_s)
             return confirmed
         node.ready().change_many(*batch)
         node.note_write()

@@ -86,7 +86,7 @@ class Steps(Waiter):
         call = self.call
         if self.store.node.enabled:
             with ignoring(Error):
-                await waits.tell(self._renew(began), waits.news_s(call), is_async=call.is_async)
+                await waits.tell(self._renew(began), call.news_s, is_async=call.is_async)
 
     async def _renew(self, began: float) -> None:
         renewal = Change(Verb.RENEW, [(self.call.key, b"")], amount=math.ceil((time.monotonic() - began) * 1000))

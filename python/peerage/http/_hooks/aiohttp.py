@@ -26,7 +26,8 @@ from .. import _registry
 from .._caching import background
 from .._dispatch import Cover
 from .._keys import tls
-from .._model.calls import READ_TIMEOUT, Call, Detached, Errors, Head, Total
+from .._model.calls import READ_TIMEOUT, Call, Detached, Errors, Head
+from .._model.content_codings import OF_ENCODED_BODY
 from .._model.routes import Route, foreign_name, is_local
 from .._sending.waits import FLEET_SHARE
 from .aiohttp_bodies import ReaderBody, content_in
@@ -46,7 +47,7 @@ _NEEDED = (
 )
 _SMALL_BODY_BYTES = 65536  # a socket accepts this many bytes without blocking
 _ROUTES_REMEMBERED = 256
-_OF_ENCODED_BODY = b"content-encoding", b"content-length"
+_TOTAL_RESERVE = 1 / 10  # the part of a total timeout that the wait for the fleet leaves to the caller
 
 _call_in_send: contextvars.ContextVar[Call | None] = contextvars.ContextVar("peerage.aiohttp", default=None)
 
@@ -232,9 +233,13 @@ class _Call(Call):
         return min(filter(None, (timeout.sock_read, timeout.total)), default=None), timeout.connect
 
     @property
-    def total(self) -> Total | None:
-        timeout_s = None if self._is_detached else self._timeout.total
-        return Total(timeout_s, self._sending.began_at + timeout_s) if timeout_s else None
+    def news_s(self) -> float | None:
+        """aiohttp cancels a call after its total timeout, even while that call waits for us."""
+        total_s = None if self._is_detached else self._timeout.total
+        if not total_s:
+            return None
+        left_s = self._sending.began_at + total_s - time.monotonic()
+        return max(left_s - total_s * _TOTAL_RESERVE, left_s / 2) if left_s > 0 else None
 
     async def send(self, conditions: Headers) -> Head:
         request = self.request
@@ -259,7 +264,7 @@ class _Call(Call):
         headers = response.raw_headers
         if self._decodes and "Content-Encoding" in response.headers and has_body(self.method, response.status):
             if response.headers["Content-Encoding"].lower() in ("gzip", "deflate", "br", "zstd"):
-                headers = [header for header in headers if header[0].lower() not in _OF_ENCODED_BODY]
+                headers = [header for header in headers if header[0].lower() not in OF_ENCODED_BODY]
         return response.status, (response.reason or "").encode("utf-8", "surrogateescape"), b"HTTP/1.1", headers
 
     def arrived_body(self, length: int | None, needs_content: bool) -> bytes | None:
@@ -311,9 +316,6 @@ class _Call(Call):
     async def close(self) -> None:
         if self.response is not None and not self.response.content.is_eof():
             self.response.close()
-
-    def is_as_keyed(self) -> bool:
-        return bool(self.read_route(anew=True) == self.route)
 
     def detach(self) -> Detached:
         request = copy.copy(self.request)

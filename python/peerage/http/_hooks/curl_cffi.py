@@ -13,19 +13,18 @@ from typing import Any, NamedTuple
 from urllib.parse import urljoin
 
 from ..._adapters.http.headers import Headers, value_of
-from ..._adapters.http.urls import split_url, target_of
+from ..._adapters.http.urls import split_url
 from ..._base.greenlets import run_to_end
 from ..._base.interruptions import expected
 from ..._base.patches import Changes
 from ..._base.warn_once import warn_once
 from ..._native import encode_headers, has_body
 from .. import _registry
-from .._caching.invalidation import invalidate
-from .._dispatch import Cover
+from .._dispatch import SAFE_METHODS, Cover
 from .._model.bodies import Body
 from .._model.calls import READ_TIMEOUT, Call, Errors, Fault, Head, Reply
+from .._model.content_codings import OF_ENCODED_BODY
 from .._model.routes import Route
-from .._paths.generations import Paths
 from .curl_handles import record_handles, record_of
 from .curl_transfers import Transfer
 
@@ -33,9 +32,7 @@ from .curl_transfers import Transfer
 _ERRORS = {code: f"curl error {code}" for code in (7, 5, 6, 8, 16, 18, 35, 52, 55, 56, 60, 92, 95, 96, 97)}
 _ERRORS[28] = READ_TIMEOUT
 _ABORTED = 42
-_SAFE_METHODS = "GET", "HEAD", "OPTIONS", "TRACE"
 _VERSIONS = {b"HTTP/1.0": 1, b"HTTP/1.1": 2, b"HTTP/2": 3, b"HTTP/3": 30}  # as `getinfo` numbers them
-_OF_ENCODED = b"content-encoding", b"content-length"
 _USED_UP = {"HTTPHEADER", "HTTP3_HTTPHEADER", "WS_HTTPHEADER", "POSTFIELDS", "HEADERDATA", "WRITEDATA", "DEBUGFUNCTION"}
 
 
@@ -64,7 +61,7 @@ def hook(module: Any, patch: Changes) -> None:
         record.begin(is_whole=False)  # a handle that is never reset would gather settings for ever
         if transfer and "SSLCERT" in transfer.options:  # note its files, since a later request may get its connection
             transfer.route(owner, module.__version__)
-        if not transfer or (not transfer.is_buffered and transfer.method in _SAFE_METHODS):
+        if not transfer or (not transfer.is_buffered and transfer.method in SAFE_METHODS):
             return None
         cover = _registry.cover_of(*split_url(transfer.url))
         if cover and transfer.is_buffered:
@@ -121,13 +118,11 @@ class _StreamedWrite(NamedTuple):
 
     async def respond(self, run: Callable[[], Awaitable[None]]) -> None:
         """Invalidate before the transfer too, because the caller gets the response's headers before its end."""
-        target = target_of(self.url)
-        terms = self.cover.fleets_of(self.url), Paths({target}, child=target), None
-        await invalidate(*terms, is_async=self.is_async)
+        await self.cover.invalidate(self.url, with_parents=True, is_async=self.is_async)
         try:
             await run()
         finally:
-            await invalidate(*terms, is_async=self.is_async)
+            await self.cover.invalidate(self.url, with_parents=True, is_async=self.is_async)
 
 
 class _Received(Body):
@@ -155,7 +150,7 @@ class _Call(Call):
         self.describe(transfer.method, transfer.url, transfer.headers, transfer.body)
         record_of(curl).user = self
 
-    def read_route(self) -> Route:
+    def read_route(self, *, anew: bool = False) -> Route:
         return self._transfer.route(self._owner, self._module.__version__)
 
     @property
@@ -237,7 +232,7 @@ class _Call(Call):
         self.can_read_ahead = self.can_flow = not followed
         decodes = self._transfer.options.get("ACCEPT_ENCODING") is not None or "IMPERSONATE" in self._transfer.options
         if decodes and has_body(self.method, status) and value_of(encode_headers(headers), b"content-encoding"):
-            headers = [header for header in headers if header[0].lower() not in _OF_ENCODED]
+            headers = [header for header in headers if header[0].lower() not in OF_ENCODED_BODY]
         return status, reason, version, headers
 
     def open_body(self) -> Body:
@@ -250,7 +245,7 @@ class _Call(Call):
 
     def is_as_keyed(self) -> bool:
         is_ours = record_of(self._curl).user is self and not self._curl.getinfo(self._module.CurlInfo.REDIRECT_COUNT)
-        return is_ours and self.read_route() == self.route
+        return is_ours and super().is_as_keyed()
 
     def note_hidden(self) -> None:
         warn_once(f"A request of curl_cffi is throttled but not cached, because its handle has {self.route.hidden_by}")

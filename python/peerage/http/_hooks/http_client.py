@@ -51,9 +51,8 @@ class ClientCall(Call):
     def head_of(self, low: Any, headers: Any) -> Head:
         self.low = low
         self._socket = getattr(getattr(getattr(low, "fp", None), "raw", None), "_sock", None)
-        fields = getattr(
-            headers, "_container", None
-        )  # urllib3 keeps each name with its values, and is slow to list them
+        # urllib3 keeps each name with its values, and is slow to list them.
+        fields = getattr(headers, "_container", None)
         if type(fields) is not dict:
             fields = None
         # Only urllib3 treats "gzip, chunked" as chunked, so we would read the chunk framing instead of the body.

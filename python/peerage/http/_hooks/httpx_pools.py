@@ -97,21 +97,6 @@ class _PoolRoute(NamedTuple):
 _pool_routes: weakref.WeakKeyDictionary[Any, _PoolRoute] = weakref.WeakKeyDictionary()
 
 
-def _route_of(pool: Any, request: Any, *, anew: bool = False) -> Route:
-    settings = list(map(vars(pool).get, _SETTINGS))
-    known = _pool_routes.get(pool)
-    if known is None or known.settings != settings:
-        known = _read_pool(pool, settings)
-        _pool_routes[pool] = known
-    route = known.route
-    if "sni_hostname" in request.extensions:
-        route = route.adding(request.extensions["sni_hostname"])
-    for context in known.proxy_context, request.url.scheme in (b"https", b"wss") and settings[0]:
-        if context:  # without a context, httpcore creates the same default one for all pools
-            route = tls.with_context(route, context, pool, lambda: pool.connections, anew=anew)
-    return route
-
-
 def _read_pool(pool: Any, settings: list[Any]) -> _PoolRoute:
     _, backend, uds, local_address, proxy, url, auth, headers, context = settings
     if proxy is not None:
@@ -137,8 +122,21 @@ class _Call(StreamCall):
         if scheme != "http" or type(pool).__name__.endswith("Proxy"):
             self.route  # noqa: B018  (tls.py must know the pool before any request opens a connection)
 
-    def read_route(self) -> Route:
-        return _route_of(self._pool, self.request)
+    def read_route(self, *, anew: bool = False) -> Route:
+        pool = self._pool
+        request = self._sent if anew else self.request
+        settings = list(map(vars(pool).get, _SETTINGS))
+        known = _pool_routes.get(pool)
+        if known is None or known.settings != settings:
+            known = _read_pool(pool, settings)
+            _pool_routes[pool] = known
+        route = known.route
+        if "sni_hostname" in request.extensions:
+            route = route.adding(request.extensions["sni_hostname"])
+        for context in known.proxy_context, request.url.scheme in (b"https", b"wss") and settings[0]:
+            if context:  # without a context, httpcore creates the same default one for all pools
+                route = tls.with_context(route, context, pool, lambda: pool.connections, anew=anew)
+        return route
 
     def send(self, conditions: Headers) -> Head | Coroutine[Any, Any, Head]:
         response = self._library.send(self._pool, self._outgoing(conditions))
@@ -172,9 +170,6 @@ class _Call(StreamCall):
 
     def inflates_all(self) -> bool:
         return self.reads_all()
-
-    def is_as_keyed(self) -> bool:
-        return bool(_route_of(self._pool, self._sent, anew=True) == self.route)
 
     def added_headers(self) -> Headers:
         if not self.sent_at or self._sent.headers == self._given_headers:

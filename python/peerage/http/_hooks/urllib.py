@@ -120,9 +120,6 @@ class _Call(ClientCall):
                 self.unwatch(connection)
         return self.head_of(low, low.headers)
 
-    def is_as_keyed(self) -> bool:
-        return bool(self.read_route(anew=True) == self.route)
-
     def detach(self) -> Detached:
         handlers = getattr(getattr(self._opening.handler, "parent", None), "handlers", ())
         jar = next((each.cookiejar for each in handlers if hasattr(each, "cookiejar")), None)

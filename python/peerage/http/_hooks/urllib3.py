@@ -35,21 +35,18 @@ class _Library(NamedTuple):
     module: Any
     errors: Errors
     make_request: Callable[..., Any]  # the methods that the hook has replaced
-    prepare_proxy: Callable[..., Any]
+    prepare_proxies: list[Callable[..., Any]]  # the last item is used, since the first may be a mock
     needs_tunnel: Callable[..., bool]
     is_version_1: bool
 
 
 def hook(module: Any, patch: Changes) -> None:
-    replaced = [module.HTTPSConnectionPool._prepare_proxy]  # the last item is used, since the first may be a mock
+    replaced = [module.HTTPSConnectionPool._prepare_proxy]
     needs_tunnel = module.util.proxy.connection_requires_http_tunnel
-
-    def prepare_proxy(pool: Any, conn: Any) -> None:
-        replaced[-1](pool, conn)
 
     def covering(original: Callable[..., Any]) -> Callable[..., Any]:
         is_version_1 = module.__version__.startswith("1.")
-        library = _Library(module, _errors_of(module.exceptions), original, prepare_proxy, needs_tunnel, is_version_1)
+        library = _Library(module, _errors_of(module.exceptions), original, replaced, needs_tunnel, is_version_1)
 
         def make_request(pool: Any, conn: Any, method: str, url: str, *more: Any, **options: Any) -> Any:
             parts = (pool.scheme, pool.host, pool.port, url) if url.startswith("/") else split_url(url)
@@ -105,7 +102,7 @@ def _open_tunnel(library: _Library, pool: Any, connection: Any, target: str) -> 
         return
     if library.needs_tunnel(pool.proxy, pool.proxy_config, None if target.startswith("/") else split_url(target)[0]):
         try:
-            library.prepare_proxy(pool, connection)
+            library.prepare_proxies[-1](pool, connection)
         except expected(OSError) as error:
             pool._raise_timeout(err=error, url=pool.proxy.url, timeout_value=connection.timeout)
             raise
@@ -142,7 +139,7 @@ class _Call(ClientCall):
         if pool.proxy is not None:
             connection._has_connected_to_proxy = True  # or `urlopen` would blame the proxy for a waiter's error
 
-    def read_route(self) -> Route:
+    def read_route(self, *, anew: bool = False) -> Route:
         return urllib3_routes.route_of(self.pool, self.connection)
 
     @property

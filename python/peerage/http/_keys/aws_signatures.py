@@ -17,7 +17,8 @@ from ..._adapters.http.headers import Headers, value_of
 from ..._adapters.http.urls import target_of
 from ..._base.interruptions import ignoring
 from ..._base.patches import Changes
-from .._model.calls import Call, encoded
+from ..._native import encode_headers
+from .._model.calls import Call
 
 REMEMBERED = 4096
 _FEATURES = re.compile(rb" m/\S*")  # botocore lists the features that it has used in `User-Agent`, in a random order
@@ -50,7 +51,8 @@ def _note(signer: Any, request: Any) -> None:
         scope = [getattr(signer, name, None) for name in ("_region_name", "_service_name")]  # version 2 has none
         who = signer.credentials.access_key, signer.credentials.secret_key, *scope
         digest = hashlib.sha256(repr(who).encode()).hexdigest().encode()
-        signed[encoded(authorization)] = request.method, request.url, digest
+        ((_, as_sent),) = encode_headers([("Authorization", authorization)])
+        signed[as_sent] = request.method, request.url, digest
         while len(signed) > REMEMBERED:
             signed.popitem(last=False)
 

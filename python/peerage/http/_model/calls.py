@@ -66,13 +66,6 @@ class Errors(NamedTuple):
         return (self.makers.get(name) or next(iter(self.makers.values())))(call, text)
 
 
-class Total(NamedTuple):
-    """A timeout after which the library itself cancels a call, even while it waits for us."""
-
-    timeout_s: float
-    ends_at: float  # by `time.monotonic`
-
-
 class Call(Exchange, metaclass=abc.ABCMeta):
     """One request, as its library's lowest layer is about to send it. It is sent again only after a useless 304.
 
@@ -108,8 +101,8 @@ class Call(Exchange, metaclass=abc.ABCMeta):
     target_of = staticmethod(target_of)
 
     @abc.abstractmethod
-    def read_route(self) -> Route:
-        """Return the route that the request would take. `route` calls this once."""
+    def read_route(self, *, anew: bool = False) -> Route:
+        """Return the route that the request would take. `route` calls this once. `anew` checks it after `send`."""
 
     def decoded_body(self) -> bytes:
         """Return the body without its `Content-Encoding`, or raise ValueError."""
@@ -128,7 +121,8 @@ class Call(Exchange, metaclass=abc.ABCMeta):
         """All timeouts of the request. The first is for how long the caller waits for the response's next bytes."""
 
     @property
-    def total(self) -> Total | None:
+    def news_s(self) -> float | None:
+        """For how long the call may wait until the fleet confirms its update. None: no timeout would cancel it."""
         return None
 
     @property
@@ -182,9 +176,9 @@ class Call(Exchange, metaclass=abc.ABCMeta):
     async def close(self) -> None:
         """Drop the upstream's response, if there is one, because its caller does not get it."""
 
-    @abc.abstractmethod
     def is_as_keyed(self) -> bool:
         """Return whether `send` has used the route in the key. A certificate can be loaded at any time."""
+        return bool(self.read_route(anew=True) == self.route)
 
     def added_headers(self) -> Headers:
         """Return the headers that somebody's patch has added or changed below the hook, during `send`."""
@@ -216,11 +210,6 @@ class Detached(NamedTuple):
     call: Call
     owners: tuple[object, ...]  # the call's pool and client; closing either waits for the call
     keep_cookies: Callable[[Headers], None]  # gives the client the cookies among these headers of a response
-
-
-def encoded(text: object) -> bytes:
-    """Return a name or value of a header as `http.client` sends it."""
-    return text if isinstance(text, bytes) else str(text).encode("latin-1", "backslashreplace")
 
 
 def whole_body(body: object) -> bytes | None:

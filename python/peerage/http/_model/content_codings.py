@@ -10,6 +10,7 @@ from typing import Any
 from ..._adapters.http.headers import Headers, value_of
 from ..._base.interruptions import expected
 
+OF_ENCODED_BODY = b"content-encoding", b"content-length"  # these headers are wrong for the decoded body
 DECODED_BYTES_MAX = 100_000_000
 _STEP_BYTES = 4096  # the size is checked after each step. That bounds gzip, but brotli can expand much further
 _GZIP_OR_ZLIB = 47

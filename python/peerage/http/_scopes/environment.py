@@ -6,6 +6,7 @@ The result is remembered for each origin, until the environment or a setting of 
 from __future__ import annotations
 
 import functools
+import operator
 import os
 import sys
 from collections.abc import Callable
@@ -13,6 +14,7 @@ from types import ModuleType
 from typing import Any
 
 ORIGINS_REMEMBERED = 256
+_settings_of = operator.attrgetter("trust_env", "proxies", "stream", "verify", "cert")
 
 
 class RememberedSettings:
@@ -34,18 +36,7 @@ class RememberedSettings:
         if seen != variables or len(results) >= ORIGINS_REMEMBERED:
             seen, results = dict(variables), {}
             self._state = seen, results
-        session = self._session
-        settings = (
-            stream,
-            verify,
-            cert,
-            session.trust_env,
-            session.proxies,
-            session.stream,
-            session.verify,
-            session.cert,
-        )
-        key = *url.split("/", 3)[:3], repr(settings)
+        key = *url.split("/", 3)[:3], repr((stream, verify, cert, *_settings_of(self._session)))
         merged = results.get(key)
         if merged is None:
             merged = merge()

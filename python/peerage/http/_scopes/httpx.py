@@ -19,12 +19,11 @@ from .._hooks.httpx_bodies import MadeStream, OwnStream, bytes_of
 from .._hooks.httpx_calls import StreamCall, errors_of, extensions_of
 from .._model.bodies import parts_of
 from .._model.calls import Errors, Head, Reply
+from .._model.content_codings import OF_ENCODED_BODY
 from .._model.routes import Route
 from .._shield_settings import Shield
 from .transports import Passage, Transport, TransportCall
 from .wrapping import Wrappers, original_method, replace_attributes
-
-_OF_ENCODED_BODY = b"content-encoding", b"content-length"
 
 
 def attach(httpx: ModuleType, client: Any, shield: Shield) -> None:
@@ -75,13 +74,10 @@ class _Wrapper:
             await transport.invalidate_unseen(request, response)
         return response
 
-    async def send(self, request: Any) -> Any:
-        return await self.inner.handle_async_request(request) if self.is_async else self.inner.handle_request(request)
-
 
 class _Call(StreamCall, TransportCall):
     def __init__(self, wrapper: _Wrapper, request: Any) -> None:
-        self._wrapper = wrapper
+        self._inner = wrapper.inner
         self._httpx = wrapper.httpx
         self._sent = request
         self.request = request
@@ -90,7 +86,7 @@ class _Call(StreamCall, TransportCall):
         self.is_async = wrapper.is_async
         self.describe(request.method, str(request.url), request.headers.raw, bytes_of(request.stream))
 
-    def read_route(self) -> Route:
+    def read_route(self, *, anew: bool = False) -> Route:
         return self.transport.route
 
     async def send(self, conditions: Headers) -> Head:
@@ -104,12 +100,13 @@ class _Call(StreamCall, TransportCall):
                 self.method, self.url, headers=headers, stream=request.stream, extensions=extensions
             )
             self._sent.read()
-        response = await self.send_below(functools.partial(self._wrapper.send, self._sent))
+        send = self._inner.handle_async_request if self.is_async else self._inner.handle_request
+        response = await self.send_below(send, self._sent)
         self.can_flow = not response.is_stream_consumed
         if self.can_flow or isinstance(response.stream, httpx.ByteStream):
             return self.head_of(response, response.status_code, response.headers.raw, response.stream)
         # The transport has read the body itself, so only its decoded form is left.
-        headers = [header for header in response.headers.raw if header[0].lower() not in _OF_ENCODED_BODY]
+        headers = [header for header in response.headers.raw if header[0].lower() not in OF_ENCODED_BODY]
         return self.head_of(response, response.status_code, headers, httpx.ByteStream(response.content))
 
     def is_as_keyed(self) -> bool:

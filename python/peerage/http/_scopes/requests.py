@@ -72,9 +72,6 @@ class _Adapter:
         response.connection = self  # Digest authentication resends the request through this attribute
         return response
 
-    async def _send(self, request: Any, options: dict[str, Any]) -> Any:
-        return self._inner.send(request, **options)
-
 
 class _Content(Body):
     """The body of a foreign adapter's response. It may be decoded already, so it is read as a whole or not at all."""
@@ -107,7 +104,7 @@ class _Call(TransportCall):
         self.describe(request.method, request.url, request.headers.items(), whole_body(request.body))
         self.can_read_ahead = not options.get("stream")
 
-    def read_route(self) -> Route:
+    def read_route(self, *, anew: bool = False) -> Route:
         return self.transport.route.adding(repr([self._options.get(name) for name in ("verify", "cert", "proxies")]))
 
     @property
@@ -127,7 +124,7 @@ class _Call(TransportCall):
             sent.headers.update({name.decode(): value for name, value in conditions})
         if self.waited_s:
             options = options | {"timeout": (self.shortened_s(self.timeouts_s[1]), self.head_timeout_s)}
-        response = await self.send_below(functools.partial(self._adapter._send, sent, options))
+        response = await self.send_below(self._adapter._inner.send, sent, **options)
         self._response = response
         self.can_flow = self.can_read_ahead
         fields = [field for field in response.headers.items() if field[0].lower() not in _OF_ENCODED_BODY]

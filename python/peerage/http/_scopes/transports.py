@@ -12,21 +12,17 @@ from __future__ import annotations
 
 import abc
 import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import Any
 
 from ..._adapters.http.urls import split_url, target_of
 from ..._base.greenlets import restore
 from .. import _registry
-from .._caching.invalidation import invalidate
-from .._dispatch import Cover
+from .._dispatch import SAFE_METHODS, Cover
 from .._model.calls import Call, Reply
 from .._model.routes import Route
-from .._paths.generations import Paths
 from .._registry import Scope
 from .._shield_settings import Shield
-
-SAFE_METHODS = "GET", "HEAD", "OPTIONS", "TRACE"
 
 _reaches_hook: weakref.WeakKeyDictionary[type, bool] = weakref.WeakKeyDictionary()  # by the class of a transport
 
@@ -37,7 +33,7 @@ class Transport:
     def __init__(self, shield: Shield, inner: object, *, is_of_library: bool, is_async: bool) -> None:
         self.cover = Cover.of(shield)
         self.route = Route(("transport",), hidden_by=type(inner).__qualname__)
-        self._shield = shield
+        self.shield = shield
         self._class = type(inner)
         self._is_async = is_async
         self.has_reached = False
@@ -46,15 +42,8 @@ class Transport:
     async def invalidate_unseen(self, request: Any, response: Any) -> None:
         """Invalidate after a request that was expected to reach a hook, and has not."""
         if request.method not in SAFE_METHODS:
-            url = str(request.url)
-            own = target_of(url)
-            changed = Paths({own}, child=own if response.status_code < 400 else None)
-            await invalidate(self.cover.fleets_of(url), changed, None, is_async=self._is_async)
-
-    def passage_below_turn(self, url: str) -> Passage:
-        """Return the scope of a request that has already entered the client's throttle."""
-        throttle = self._shield.throttle_of(target_of(url).origin)
-        return Passage(self, Cover.of(self._shield, held="" if throttle is None else throttle.name), split_url(url)[3])
+            has_succeeded = response.status_code < 400
+            await self.cover.invalidate(str(request.url), with_parents=has_succeeded, is_async=self._is_async)
 
     def learn(self, *, has_reached: bool) -> None:
         """Record whether a request has reached a hook. Once one has, the transport always counts as reaching a hook."""
@@ -106,11 +95,15 @@ class TransportCall(Call):
     def note_hidden(self) -> None:
         self._is_uncached = True
 
-    async def send_below(self, send: Callable[[], Awaitable[Any]]) -> Any:
-        self.scope = passage = self.transport.passage_below_turn(self.url)
+    async def send_below(self, send: Callable[..., Any], request: Any, /, **options: Any) -> Any:
+        """Call the transport's own method, in the scope of a request that has already entered the client's throttle."""
+        shield = self.transport.shield
+        throttle = shield.throttle_of(target_of(self.url).origin)
+        cover = Cover.of(shield, held="" if throttle is None else throttle.name)
+        self.scope = passage = Passage(self.transport, cover, split_url(self.url)[3])
         try:
             with passage:
-                response = await send()
+                response = await send(request) if self.is_async else send(request, **options)
         finally:
             self.has_reached_hook = passage.is_reached
         self.can_read_ahead = self.can_read_ahead and not passage.is_reached

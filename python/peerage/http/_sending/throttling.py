@@ -143,7 +143,7 @@ class Limits:
         call = self.call
         if pause is not None:
             for turn in self.turns:
-                await waits.tell(self._begin_pause(turn, pause, headers), waits.news_s(call), is_async=call.is_async)
+                await waits.tell(self._begin_pause(turn, pause, headers), call.news_s, is_async=call.is_async)
 
     async def _begin_pause(self, turn: Turn, pause: Pause, headers: Headers) -> None:
         for name, duration in self._scopes(turn).paused_by(pause, headers):

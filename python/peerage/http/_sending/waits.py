@@ -1,7 +1,7 @@
-"""Decides how long a request waits until the fleet has its *news*: an invalidation, or the beginning of a pause.
+"""Lets a request wait until the fleet has its *news*: an invalidation, or the beginning of a pause.
 
-That wait has no limit, unless the library itself would cancel a request that the upstream has answered.
-native/core/http/waits.h divides the read timeout among all other waits.
+That wait has no limit, unless the library itself would cancel a request that the upstream has answered
+(`Call.news_s`). native/core/http/waits.h divides the read timeout among all other waits.
 """
 
 from __future__ import annotations
@@ -20,17 +20,8 @@ QUEUE_SHARE = 3 / 4
 LOOKUP_S_MIN = 0.1
 PEER_TIMEOUT_S = 0.25  # the default of the setting `timeout`
 NEWS_ROUNDS = 2  # one round trip reaches the key's owner, and a second the holders of its copies
-TOTAL_RESERVE = 1 / 10  # the part of a total timeout that this wait leaves to the caller
 
 _tasks: set[asyncio.Task[object]] = set()  # a loop refers to its tasks only weakly
-
-
-def news_s(call: Call) -> float | None:
-    """Return how long a call may wait for the fleet to confirm its update, or None if no timeout would cancel it."""
-    if call.total is None:
-        return None
-    left_s = call.total.ends_at - time.monotonic()
-    return max(left_s - call.total.timeout_s * TOTAL_RESERVE, left_s / 2) if left_s > 0 else None
 
 
 def healthy_s(node: Node) -> float:
