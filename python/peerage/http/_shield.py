@@ -14,7 +14,7 @@ from .._base.suggestions import suggests_keywords
 from .._cache.cache import Cache
 from .._throttles._throttle import Throttle
 from ._model.views import RequestView, ResponseView
-from ._options.options import MAX_BODY, Options, check_cache, check_quota, check_throttle
+from ._options.options import MAX_BODY, Options, check_cache, check_throttle
 from ._scopes import httpx, requests
 from ._scopes.wrapping import SHIELDED
 from ._shield_settings import Shield
@@ -75,9 +75,7 @@ def shield(
         used=used,
         identity=identity,
     )
-    check_throttle(throttle)
-    if throttle is None or isinstance(throttle, Throttle):
-        check_quota(throttle, options)
+    check_throttle(throttle, options)
     check_cache(cache, options, has_throttle=throttle is not None)
     attach(Shield(cache, options, throttle))
     return client

@@ -52,6 +52,7 @@ class Shield(Front):
         self.stores = tuple(Store(cache, is_async=each) for each in (False, True)) if cache is not None else ()
         self.has_one_throttle = not callable(throttle) and not options.throttle_patterns
         self.context_for = self.keys.context_for
+        self.note_unfitted_post = options.patterns.note_unfitted_post
         self.site_of = functools.lru_cache(ORIGINS_REMEMBERED)(self._make_site)
         self._throttle = throttle
         self._turns: dict[tuple[object, ...], Turn] = BoundedDict(TURNS_REMEMBERED)
@@ -87,9 +88,6 @@ class Shield(Front):
 
     def note_fitted(self) -> None:
         self.options.patterns.has_fitted = True
-
-    def note_unfitted_post(self, path: str) -> bool:
-        return self.options.patterns.note_unfitted_post(path)
 
     def only_reads(self, call: Call, pattern_index: int) -> bool:
         """Return whether a POST that a pattern declares a read shows no sign of a write."""

@@ -22,7 +22,7 @@ from . import _hooks, _registry
 from ._hooks import tornado_workers
 from ._model.views import RequestView, ResponseView
 from ._options import throttle_patterns
-from ._options.options import MAX_BODY, Options, check_cache, check_quota, check_throttle
+from ._options.options import MAX_BODY, Options, check_cache, check_throttle
 from ._paths.generations import DEFAULT_CACHE
 from ._sending.turns import new_throttle, part_of
 from ._shield_settings import Shield, ThrottleOption
@@ -143,9 +143,7 @@ def checked_origin(origin: object) -> str:
 def _throttle_for(name: str, cache: Cache, throttle: Any, options: Options) -> ThrottleOption:
     """Return the option `throttle` as `shield` takes it. A dict creates one throttle per origin, named after it."""
     if not isinstance(throttle, Mapping):
-        check_throttle(throttle, "a dict of its arguments, ")
-        if isinstance(throttle, Throttle):
-            check_quota(throttle, options)
+        check_throttle(throttle, options, "a dict of its arguments, ")
         given: ThrottleOption = throttle
         return given
 
@@ -159,5 +157,5 @@ def _throttle_for(name: str, cache: Cache, throttle: Any, options: Options) -> T
             part_of(checked, pattern, pattern.model)
         except expected(TypeError, ValueError) as error:
             raise type(error)(f"throttle: in the pattern {checks.shown(pattern.text)}, {error}") from None
-    check_quota(checked, options)
+    check_throttle(checked, options)
     return throttle_of if "*" in name else checked

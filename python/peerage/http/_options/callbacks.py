@@ -18,6 +18,7 @@ from ..._base.warn_once import warn_once
 from ..._throttles._arguments import COUNT_MAX
 
 T = TypeVar("T")
+FallbackT = TypeVar("FallbackT")
 
 
 class Function(Generic[T]):
@@ -30,7 +31,7 @@ class Function(Generic[T]):
         self._convert = convert
         self._otherwise = otherwise
 
-    def ask(self, view: object, fallback: T) -> T:
+    def ask(self, view: object, fallback: FallbackT) -> T | FallbackT:
         """Return the function's result, or the fallback after an error."""
         try:
             result = self._function(view)
@@ -46,22 +47,6 @@ class Function(Generic[T]):
     def _log(self, what: str) -> None:
         name = checks.line(getattr(self._function, "__qualname__", type(self._function).__name__))
         warn_once(f"The function {name} of the HTTP option {self._option}= {what}, so {self._otherwise}")
-
-
-def of_ttl(function: object) -> Function[float | None]:
-    return Function("ttl", function, _lifetime, "that request is not cached")
-
-
-def of_failed(function: object) -> Function[bool | None] | None:
-    return None if function is None else Function("failed", function, bool, "that response is not stored")
-
-
-def of_cost(function: object) -> Function[int | None] | None:
-    return None if function is None else Function("cost", function, _amount, "that request's estimate is 1")
-
-
-def of_used(function: object) -> Function[int | None] | None:
-    return None if function is None else Function("used", function, _amount, "that request keeps its estimate")
 
 
 def check(option: str, function: Any) -> None:
@@ -80,11 +65,11 @@ def check(option: str, function: Any) -> None:
             raise TypeError(f"{option}: its function must take one argument, which is the {given}") from None
 
 
-def _lifetime(result: Any) -> float | None:
+def lifetime(result: Any) -> float | None:
     return None if result is None else durations.duration("ttl", result)
 
 
-def _amount(result: Any) -> int | None:
+def amount(result: Any) -> int | None:
     if result is None:
         return None
     if isinstance(result, bool) or not isinstance(result, numbers.Real) or result < 0:

@@ -12,7 +12,7 @@ from ..._cache.cache import Cache
 from ..._native import ignores_cookie
 from ..._throttles._slots import quota_of
 from ..._throttles._throttle import Throttle
-from . import callbacks
+from .callbacks import Function, amount, lifetime
 from .throttle_patterns import ThrottlePattern
 from .ttl_patterns import Patterns
 
@@ -44,12 +44,12 @@ class Options:
         throttle_patterns: Iterable[ThrottlePattern] = (),
     ) -> None:
         self.throttle_patterns = tuple(throttle_patterns)
-        self.ttl_function = callbacks.of_ttl(ttl) if callable(ttl) else None
+        self.ttl_function = Function("ttl", ttl, lifetime, "that request is not cached") if callable(ttl) else None
         self.patterns = Patterns(None if callable(ttl) else ttl)
         self.has_ttl = bool(self.patterns.listed) or callable(ttl)
-        self.failed = callbacks.of_failed(failed)
-        self.cost = callbacks.of_cost(cost)
-        self.used = callbacks.of_used(used)
+        self.failed = None if failed is None else Function("failed", failed, bool, "that response is not stored")
+        self.cost = None if cost is None else Function("cost", cost, amount, "that request's estimate is 1")
+        self.used = None if used is None else Function("used", used, amount, "that request keeps its estimate")
         self.is_priced = cost is not None or used is not None
         self.stale_s = durations.duration("stale", stale)
         self.timeout_s = None if timeout is None else durations.seconds("timeout", timeout)
@@ -71,15 +71,14 @@ class Options:
         self.ignored_cookies = cookies
 
 
-def check_throttle(throttle: object, other_forms: str = "") -> None:
-    if not (throttle is None or isinstance(throttle, Throttle) or callable(throttle)):
+def check_throttle(throttle: object, options: Options, other_forms: str = "") -> None:
+    if not (throttle is None or isinstance(throttle, Throttle)):
+        if callable(throttle):
+            return
         raise TypeError(
             f"throttle: a result of peerage.throttle(), {other_forms}or a function that returns one, "
             f"not {checks.kind(throttle)}"
         )
-
-
-def check_quota(throttle: Throttle | None, options: Options) -> None:
     is_in_pattern = any(pattern.limits.get("quota") for pattern in options.throttle_patterns)
     if options.is_priced and not is_in_pattern and (throttle is None or not quota_of(throttle)):
         name = "used" if options.cost is None else "cost"

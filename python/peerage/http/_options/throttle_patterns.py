@@ -31,8 +31,9 @@ class ThrottlePattern(NamedTuple):
         return self.path or f"{MODEL_PREFIX}{self.model}"
 
     def fits(self, path: str | None, model: str | None) -> bool:
-        if self.path is not None:
-            return path is not None and any(path_fits(self.path, each) for each in _spellings(path))
+        if self.path is not None and path is not None:
+            bare = path.removesuffix("/")
+            return path_fits(self.path, bare) or path_fits(self.path, bare + "/")
         return self.model is not None and model is not None and path_fits(self.model.lower(), model.lower())
 
 
@@ -52,12 +53,6 @@ def split(throttle: Mapping[Any, Any]) -> tuple[dict[str, Any], list[ThrottlePat
 
 def first_fitting(patterns: Sequence[ThrottlePattern], path: str | None, model: str | None) -> ThrottlePattern | None:
     return next((pattern for pattern in patterns if pattern.fits(path, model)), None)
-
-
-def _spellings(path: str) -> tuple[str, str]:
-    """Return a path without and with a final slash."""
-    bare = path.removesuffix("/")
-    return bare, bare + "/"
 
 
 def _parsed(key: object, limits: object) -> ThrottlePattern:

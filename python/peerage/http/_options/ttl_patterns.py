@@ -53,9 +53,8 @@ class Patterns:
         self._doubts: dict[Pattern, tuple[int, str]] = {}
 
     def _add(self, pattern: Pattern) -> None:
-        path = pattern.path if pattern.path.startswith("/") else "/" + pattern.path
         for earlier in self.listed:
-            if earlier.fits(pattern.method, path if pattern.path == "*" else pattern.path):
+            if earlier.fits(pattern.method, "/*" if pattern.path == "*" else pattern.path):
                 raise ValueError(
                     f"ttl: the pattern {checks.shown(pattern.path)} never counts, because the earlier "
                     f"{checks.shown(earlier.path)} fits all its paths; put the narrower pattern first"
