@@ -6,6 +6,6 @@
 - `waits.py`: lets a request wait until the fleet has its invalidation or pause
 - `stated_limits.py`: recognizes a rate limit in a response's body
 - `pauses.py`, `credentials.py` and `pause_scopes.py`: decide a pause's length, its credentials and its routes
-- `refusals.py` and `aws_errors.py`: the response for a request that a throttle has refused
+- `refusals.py`: the response for a request that a throttle has refused
 - `streams.py`: lets a streaming body hold its slots, and settles its cost
 """

@@ -19,9 +19,8 @@ from .._model.bodies import PART_BYTES
 from .._model.calls import Fault, Reply
 from .._model.views import ResponseView
 from . import stated_limits
-from .aws_errors import is_of_sdk
 from .pauses import Pause, pause_of
-from .refusals import refusal_of
+from .refusals import is_of_sdk, refusal_of
 from .streams import Stream
 from .throttling import Limits
 

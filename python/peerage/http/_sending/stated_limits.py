@@ -21,8 +21,8 @@ from ..._base.durations import DAY_S
 from ..._base.interruptions import expected
 from .._model import content_codings
 from .._model.calls import Call
-from .aws_errors import is_of_sdk
 from .pauses import LEAST_S, UNTIMED
+from .refusals import is_of_sdk
 
 BODY_BYTES_MAX = 16_384  # a longer body is no such error
 SECONDARY_LIMIT_S = 60.0

@@ -57,10 +57,12 @@ class Stream(Watcher):
         body.on_end(self._end)
         _idle_watch.add(self)
 
-    def end_if_idle(self) -> None:
+    def end_if_idle(self) -> bool:
+        """Free the slots if nobody reads the body, and return whether the stream has ended by now."""
         since = self._idle_since
         if since is not None and time.monotonic() >= since + IDLE_S and self._close():
             self._limits.leave_nowait(NEITHER)
+        return not self._is_open
 
     def __del__(self) -> None:
         if self._close():
@@ -108,19 +110,14 @@ class Stream(Watcher):
 
         Two threads may both get True, but the slots count only the first.
         """
-        if not self._is_open:
-            return False
+        was_open = self._is_open
         self._is_open = False
-        return True
+        return was_open
 
     def _settle(self) -> None:
         if self._limits.settles:
             body = bytes(self._kept)
             self._limits.settle(ResponseView(self._call, self._call.status, self._headers, body, self._events))
-
-    @property
-    def is_open(self) -> bool:
-        return self._is_open
 
 
 class _IdleWatch:
@@ -163,10 +160,7 @@ class _IdleWatch:
 
 def _stays_open(reference: weakref.ref[Stream]) -> bool:
     stream = reference()
-    if stream is None:
-        return False
-    stream.end_if_idle()
-    return stream.is_open
+    return stream is not None and not stream.end_if_idle()
 
 
 _idle_watch = _IdleWatch()

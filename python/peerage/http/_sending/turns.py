@@ -37,17 +37,13 @@ class Parts:
     def __init__(self, declared: Throttle, pattern: ThrottlePattern | None, model: str | None) -> None:
         self.declared = declared
         self.node = declared._node
-        self.outer: list[Throttle] = []  # these only limit the request, and hold an operator's pause
-        self.own = declared
         self._is_model = model is not None
+        entered = [declared]
         if pattern is not None and pattern.path is not None:
-            self._narrow(part_of(declared, pattern, None))
+            entered.insert(0, part_of(declared, pattern, None))
         if model is not None:
-            self._narrow(part_of(declared, pattern, model))
-
-    def _narrow(self, part: Throttle) -> None:
-        self.outer.insert(0, self.own)
-        self.own = part
+            entered.insert(0, part_of(declared, pattern, model))
+        self.own, *self.outer = entered  # the outer ones only limit the request, and hold an operator's pause
 
     @property
     def outage_name(self) -> str:
@@ -92,17 +88,12 @@ def turn_in(parts: Parts, options: Options) -> Turn:
     # Only a throttle that a function returns can get here unchecked.
     if options.is_priced and not is_priced and not options.throttle_patterns:
         warn_once("cost= and used= count nothing for a throttle without a quota, and throttle= has returned one")
+    gates = []
+    for each in entered:
+        is_own = each is parts.own
+        gates.append(Gate(each, is_own, not is_own and "failures" in each._limits, bool(limits), succeeded_at))
     return Turn(
-        gates=tuple(
-            Gate(
-                each,
-                each is parts.own,
-                each is not parts.own and "failures" in each._limits,
-                bool(limits),
-                succeeded_at,
-            )
-            for each in entered
-        ),
+        gates=tuple(gates),
         native=parts.node.native,
         is_prepared=functools.partial(_waits.is_prepared, parts.node),
         wait_s=_slots.wait_seconds(parts.own),
