@@ -47,9 +47,8 @@ class Cover(NamedTuple):
     async def invalidate(self, url: str, *, with_parents: bool, is_async: bool) -> None:
         """Invalidate the path of a write that no exchange sees."""
         own = target_of(url)
-        await invalidate(
-            self.fleets_of(url), Paths({own}, child=own if with_parents else None), None, is_async=is_async
-        )
+        paths = Paths({own}, child=own if with_parents else None)
+        await invalidate(self.fleets_of(url), paths, None, is_async=is_async)
 
     def turns_of(self, call: Call) -> tuple[Turn, ...]:
         turns: dict[str, Turn] = {}

@@ -18,7 +18,6 @@ from ..._base.warn_once import warn_once
 from ..._throttles._arguments import COUNT_MAX
 
 T = TypeVar("T")
-FallbackT = TypeVar("FallbackT")
 
 
 class Function(Generic[T]):
@@ -31,7 +30,7 @@ class Function(Generic[T]):
         self._convert = convert
         self._otherwise = otherwise
 
-    def ask(self, view: object, fallback: FallbackT) -> T | FallbackT:
+    def ask(self, view: object, fallback: T | None) -> T | None:
         """Return the function's result, or the fallback after an error."""
         try:
             result = self._function(view)

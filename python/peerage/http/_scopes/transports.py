@@ -103,7 +103,7 @@ class TransportCall(Call):
         self.scope = passage = Passage(self.transport, cover, split_url(self.url)[3])
         try:
             with passage:
-                response = await send(request) if self.is_async else send(request, **options)
+                response = await send(request, **options) if self.is_async else send(request, **options)
         finally:
             self.has_reached_hook = passage.is_reached
         self.can_read_ahead = self.can_read_ahead and not passage.is_reached
