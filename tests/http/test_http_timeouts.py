@@ -20,7 +20,7 @@ from peerage._base.greenlets import run_to_end
 from peerage._native import LOADS
 from peerage.http import upstream
 from peerage.http._caching import invalidation, store
-from peerage.http._hooks import httpx_calls
+from peerage.http._hooks import httpx_pools
 from peerage.http._paths import generations
 
 TIMEOUT_S = 0.4
@@ -119,13 +119,13 @@ def test_a_timeout_does_not_cut_an_invalidation(process, monkeypatch):
 @pytest.mark.parametrize("process", ["httpx"], indirect=True)
 def test_a_caller_that_has_lost_its_time_before_any_fetch_still_sends_its_request(process, monkeypatch):
     server = process.named(fresh)
-    read_route = httpx_calls.StreamCall.read_route
+    read_route = httpx_pools._Call.read_route
 
-    def read_after_a_jump_of_the_clock(call):
+    def read_after_a_jump_of_the_clock(call, **options):
         call.count_wait(time.monotonic() - 3600)
-        return read_route(call)
+        return read_route(call, **options)
 
-    monkeypatch.setattr(httpx_calls.StreamCall, "read_route", read_after_a_jump_of_the_clock)
+    monkeypatch.setattr(httpx_pools._Call, "read_route", read_after_a_jump_of_the_clock)
     assert process.caller().get(server.url, timeout=60) == (200, "fwd=uri-miss; stored", "1")
 
 
