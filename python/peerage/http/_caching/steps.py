@@ -10,29 +10,21 @@ import math
 import time
 from typing import Any, NoReturn
 
-from ..._adapters.http.urls import target_of
-from ..._base import between_tests
 from ..._base.interruptions import ignoring
 from ..._base.warn_once import warn_once
 from ..._cache.dependent.runs import enclosing
 from ..._errors import errors
-from ..._native import Error, Hit, Load, LoadTimeout, encode_headers, forget_served_heads, generation_tags
+from ..._native import Error, Hit, Load, LoadTimeout, encode_headers, generation_tags
 from ..._node.writes import Change, Verb
 from .._keys import unshared_origins
-from .._keys.request_keys import keyed_digest
 from .._model import signing_keys
 from .._model.calls import READ_TIMEOUT, WAITED_TOO_LONG, Reply
 from .._paths import generations
 from .._paths.callers import TimedCaller
 from .._sending import waits
-from . import adoption, background, inflated_bodies, invalidation, s3_addresses
+from . import adoption, background, contradictions, inflated_bodies, invalidation
 from .coalescing import Waiter
 from .shared_failures import Failure, FetchError, failure_of
-
-_FIRST = b"1"  # the note of the first ETag that was stored for a URL
-_OTHER = b"2"  # the note of the first ETag that has differed from that one
-
-between_tests.resets.append(forget_served_heads)
 
 
 class Steps(Waiter):
@@ -167,21 +159,7 @@ class Steps(Waiter):
         return inflated_bodies.for_caller(reply, self.store.node) if self.call.inflates_all() else None
 
     async def contradict(self, etag: bytes) -> None:
-        """Invalidate a read's path if `etag` differs from the stored ETag. After a 412, `etag` is empty: always do so.
-
-        native/core/http/versions.c decides which responses can show that the stored ones are outdated."""
-        if not etag or await self._has_other_etag(etag):
-            own = {target_of(self.call.url)}
-            others = s3_addresses.other_addresses(self.call, own, with_bucket=False)
-            await invalidation.invalidate_for(self.call, generations.Paths(own, others))
-
-    async def _has_other_etag(self, etag: bytes) -> bool:
-        """Read the URL's notes (native/binding/http_loads.c), since a range has another key than the HEAD before it."""
-        store, call = self.store, self.call
-        generation = await store.find_generation(call) if store.is_ready() else b""
-        key = store.key_of(b"n", keyed_digest(store.node, (call.url,)) + generation)
-        first = generation and await store.find_text(key + _FIRST, call)
-        return bool(first) and (first != etag or bool(await store.find_text(key + _OTHER, call)))
+        await contradictions.heed(etag, self.store, self.call)
 
     async def invalidate(self, has_succeeded: bool, is_flowing: bool) -> None:
         """Invalidate what a write may have changed. A streamed write does that again at its end."""
