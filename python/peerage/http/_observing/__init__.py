@@ -3,6 +3,7 @@
     hooks.py  --- each request --->  observer.py  --- every five seconds --->  the fleet (`http/_routes`)
 
 - `hooks.py`: a wrapper for each library, around its hook in `_hooks`
-- `observer.py`: counts the requests of this process, names its clients that have no hook, and saves both
+- `observer.py`: counts the requests of this process, and saves the counts
 - `obstacles.py`: finds what would prevent hits
+- `uncovered.py`: names the imported clients that have no hook
 """

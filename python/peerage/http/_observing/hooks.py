@@ -12,7 +12,7 @@ import operator
 import sys
 from collections.abc import Callable
 from time import perf_counter
-from typing import Any
+from typing import Any, NamedTuple
 
 from ..._adapters.http.urls import split_url
 from ..._base import patches
@@ -26,12 +26,18 @@ from .._hooks.curl_transfers import Transfer
 from .._hooks.httpx_bodies import bytes_of
 from .._hooks.urllib import _url_of
 from .._model.calls import whole_body
-from .observer import CLIENT_MODULES, Observer, Outcome, OutcomeOf, Request
+from . import uncovered
+from .observer import Observer, Outcome, OutcomeOf, Request
 
 Method = Callable[..., Any]
 RequestOf = Callable[..., Request]  # gets the arguments of the wrapped method
 
 _NOTABLE = {"cache-control", "set-cookie"}  # the headers that `obstacles.of_response` reads
+
+
+class Hook(NamedTuple):
+    patch: str  # the hook's name in the catalog of patches
+    apply: Callable[[Any, patches.Changes, Observer], None]
 
 
 def switch(*, is_on: bool) -> None:
@@ -46,16 +52,16 @@ def _observer() -> Observer:
     _hooks.install(_hooks.ALL)  # these go first, so that a later call of `upstream` changes no count
     for name in _HOOKS:
         after_import(name, functools.partial(_install, name, observer))
-    for name in CLIENT_MODULES:
+    for name in uncovered.MODULES:
         after_import(name, observer.note_uncovered_client)
     return observer
 
 
 def _install(name: str, observer: Observer) -> None:
-    patch_name, apply = _HOOKS[name]
-    if patch_name not in patches.installed:
-        with patches.install(patch_name) as patch:
-            apply(sys.modules[name], patch, observer)
+    hook = _HOOKS[name]
+    if hook.patch not in patches.installed:
+        with patches.install(hook.patch) as patch:
+            hook.apply(sys.modules[name], patch, observer)
 
 
 def _observed(send: Method, observer: Observer, request_of: RequestOf, outcome_of: OutcomeOf) -> Method:
@@ -105,9 +111,12 @@ def _warn(error: Exception) -> None:
 
 
 def _hook_httpcore(core: Any, patch: patches.Changes, observer: Observer) -> None:
-    terms = observer, _of_httpcore, _raw
-    patch.wrap(core.ConnectionPool, "handle_request", lambda send: _observed(send, *terms))
-    patch.wrap(core.AsyncConnectionPool, "handle_async_request", lambda send: _observed_async(send, *terms))
+    patch.wrap(core.ConnectionPool, "handle_request", lambda send: _observed(send, observer, _of_httpcore, _raw))
+    patch.wrap(
+        core.AsyncConnectionPool,
+        "handle_async_request",
+        lambda send: _observed_async(send, observer, _of_httpcore, _raw),
+    )
 
 
 def _of_httpcore(_pool: Any, request: Any) -> Request:
@@ -212,11 +221,11 @@ def _decoded(response: Any) -> Outcome:
     return response.status, encode_headers(header for header in headers.items() if header[0].lower() in _NOTABLE)
 
 
-_HOOKS = {  # for each module, the name of its patch in the catalog, and the function that applies it
-    "aiohttp": ("aiohttp.observing", _hook_aiohttp),
-    "curl_cffi": ("curl_cffi.observing", _hook_curl),
-    "httpcore": ("httpcore.observing", _hook_httpcore),
-    "httpcore2": ("httpcore2.observing", _hook_httpcore),
-    "urllib.request": ("python.urllib_observing", _hook_urllib),
-    "urllib3": ("urllib3.observing", _hook_urllib3),
+_HOOKS = {
+    "aiohttp": Hook("aiohttp.observing", _hook_aiohttp),
+    "curl_cffi": Hook("curl_cffi.observing", _hook_curl),
+    "httpcore": Hook("httpcore.observing", _hook_httpcore),
+    "httpcore2": Hook("httpcore2.observing", _hook_httpcore),
+    "urllib.request": Hook("python.urllib_observing", _hook_urllib),
+    "urllib3": Hook("urllib3.observing", _hook_urllib3),
 }

@@ -11,16 +11,12 @@ import functools
 import hashlib
 import os
 import re
-import sys
 import time
 import zlib
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from _peerage_startup import UNCOVERED
-
 from ..._adapters.http.urls import origin_of
-from ..._base import patches
 from ..._base.greenlets import real_lock
 from ..._base.interruptions import ignoring
 from ..._base.warn_once import warn_once
@@ -29,15 +25,12 @@ from ..._node.node import Node
 from .._keys.request_keys import keyed_digest
 from .._routes import fleet_table
 from .._routes.table import OTHER_ORIGINS, Table
-from . import obstacles
+from . import obstacles, uncovered
 
 QUEUE_MAX = 64
 SAVE_S = 5.0
 COMPARED_BYTES_MAX = 262_144  # a request with a larger body never counts as a repeat
 METHODS = {"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"}
-# This maps each library to the module that its patches are named after.
-_HOOKED = {name: name for name in ("aiohttp", "curl_cffi", "urllib3")} | {"httpx": "httpcore", "httpx2": "httpcore2"}
-CLIENT_MODULES = {*UNCOVERED, *_HOOKED, *_HOOKED.values()}  # importing any of these may add an uncovered client
 
 Place = tuple[str, str, int | None, str]  # the scheme, the host, the port, and the path with its query
 Request = tuple[Place, str, tuple[Any, ...], bytes | None]  # also the method, the headers, and a body that is no stream
@@ -88,7 +81,7 @@ class Observer:
 
         A server starts its own node.
         """
-        if self.is_on and _uncovered_clients() and self._node.needs_caller_to_start():
+        if self.is_on and uncovered.clients() and self._node.needs_caller_to_start():
             self._prepare_node()
 
     def _prepare_node(self) -> bool:
@@ -141,7 +134,7 @@ class Observer:
         with self._saving, ignoring(Error):
             self._save_at = time.monotonic() + SAVE_S
             self._save_addition()
-            clients = _uncovered_clients()
+            clients = uncovered.clients()
             with self._counting:
                 self._count_queue()
                 table = self._table
@@ -168,14 +161,3 @@ def _shown_origin(scheme: str, host: str, port: int | None) -> str:
     """Return an origin that `upstream` would take, or OTHER_ORIGINS."""
     origin = origin_of(scheme, host.removesuffix("."), port)
     return origin if _ORIGIN.fullmatch(origin) else OTHER_ORIGINS
-
-
-def _uncovered_clients() -> set[str]:
-    """Name the imported clients whose requests peerage does not see, also unsupported versions of supported ones."""
-    found = {name for module, name in UNCOVERED.items() if module in sys.modules}
-    for name, hooked in _HOOKED.items():
-        version = str(getattr(sys.modules.get(name), "__version__", ""))
-        lacks_httpcore = name == "httpx" and version.startswith("1.")  # 2.0 is httpx2 under that name
-        if version and (lacks_httpcore or f"{hooked}.requests" in patches.failures):
-            found.add(f"{name} {version}")
-    return found

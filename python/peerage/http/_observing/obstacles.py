@@ -7,7 +7,6 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from ..._adapters.http.headers import Headers, value_of
-from ..._base.bounded import BoundedDict
 from ..._native import directives, encode_headers, keyed_headers
 from .._model import cookies
 from .._options.options import Options
@@ -27,13 +26,15 @@ class Asked(NamedTuple):
     obstacles: list[str]
 
 
-_asked: dict[int, Asked] = BoundedDict(REMEMBERED)  # by the hash of all headers
+_asked: dict[int, Asked] = {}  # by the hash of all headers
 
 
 def of_request(headers: tuple[tuple[object, object], ...]) -> Asked:
     key = hash(headers)
     asked = _asked.get(key)
     if asked is None:
+        if len(_asked) >= REMEMBERED:
+            _asked.clear()
         asked = _read_request(encode_headers(headers))
         _asked[key] = asked
     return asked
