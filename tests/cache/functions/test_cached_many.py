@@ -167,6 +167,15 @@ def test_what_it_cannot_support_is_refused_at_decoration(cache, peers):
         cache.cached_many(ignore=["ids"])(lambda ids: {})
 
 
+@pytest.mark.parametrize("name", [5, b"rows"])
+def test_a_name_that_is_no_text_is_refused_as_by_cached(cache, name):
+    with pytest.raises(TypeError) as of_cached:
+        cache.cached(name=name)(lambda pk: pk)
+    with pytest.raises(TypeError) as of_many:
+        cache.cached_many(name=name)(lambda ids: {})
+    assert str(of_many.value) == str(of_cached.value)
+
+
 def test_ids_of_another_type_in_the_result_are_found_by_their_text(table):
     rows = table()
     rows.answer = lambda ids: {int(pk): pk for pk in ids if pk != "8"}

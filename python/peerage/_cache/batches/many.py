@@ -213,6 +213,7 @@ class ManyDefinition(Definition):
 
     def _prefix(self, names: Names, version: int | str | None) -> bytes:
         """Return the prefix of the function's keys. It differs from that of a `cached` function with the same name."""
+        checks.name("a function", self.name)
         return names.prefix + b":" + named("a function", self.name + MANY_END, version)
 
     def _make_callable(self) -> Any:
