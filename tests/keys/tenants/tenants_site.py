@@ -110,7 +110,9 @@ def query():
 
 
 aquery = sync_to_async(query)
-varying = peerage.cache("varying", ttl="1h", vary=tenant, acknowledge=["database"])
+# A test runs this site on 0.6.0, which lacks the option.
+declared = {} if peerage.__version__ == "0.6.0" else {"acknowledge": ["database"]}
+varying = peerage.cache("varying", ttl="1h", vary=tenant, **declared)
 
 
 @cached(ttl="1h")
