@@ -480,9 +480,10 @@ def test_a_disk_that_hangs_costs_no_request(start, command, bad_disk):
 
 def test_a_disk_that_hangs_costs_no_write_under_a_latch(start, bad_disk):
     caller, *_ = start(3, PEER_LOAD_TIMEOUT=2, **bad_disk)
-    key = caller(f"next(key for key in {KEYS} if not peers.owner(sessions.key(key)).self)")
+    # A set goes to its owner if that has yet to apply the key's previous write, so the test needs two keys.
+    first, key, *_ = caller(f"[key for key in {KEYS} if not peers.owner(sessions.key(key)).self]")
     latched = "peers.stats()['writes_latched']"
-    until(lambda: caller(f"sessions.set({key!r}, 1); {latched}"))
+    until(lambda: caller(f"sessions.set({first!r}, 1); {latched}"))
     before = caller(latched)
     bad_disk["SLOW_DISK"].touch()
     assert caller(f"import asyncio; len(asyncio.run(sessions.aset({key!r}, 2)).acknowledged)") == 2
