@@ -48,6 +48,8 @@ MOVES = (
     ("peerage._exceptions.*", "peerage._adapters.http.*", "_blank _parts_of"),
     ("peerage._values.columns", "peerage._databases.rows.columns", "CachedMapping CachedRow"),
     ("peerage._returned.columns", "peerage._databases.rows.columns", "CachedMapping CachedRow"),
+    ("peerage._returned.completion", "peerage._databases.rows.completion", "load_stored"),
+    ("peerage._cache.rows.completion", "peerage._databases.rows.completion", "load_stored"),  # 0.14.0 finds no other
     ("peerage._cache.explain", "peerage._monitoring.explain", "Worker"),
     ("peerage.explain", "peerage._monitoring.explain", "Worker"),
     ("peerage._node.diagnosis.upstreams", "peerage._monitoring.diagnosis.upstreams", "NamedUpstream"),

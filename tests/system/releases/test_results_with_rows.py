@@ -1,7 +1,7 @@
 """Results with rows of SQLAlchemy open as each release since 0.6.0 has stored them, and after a rollback."""
 
 import pytest
-from rig.releases import LAST, PRESENT, V0_6, V0_9, since
+from rig.releases import LAST, PRESENT, V0_6, V0_9, V0_10, since
 
 pytestmark = [pytest.mark.timeout(600), pytest.mark.same_python]
 
@@ -51,6 +51,15 @@ def test_stored_rows_are_hits(writer, reader, recorded, run, peer_env, redis, tm
     columns = "reader" if writer == V0_6 else "writer"  # 0.6.0 can't share a row of columns
     joined = "reader"  # since 0.13.0, its key has the database, which is another one in each process
     assert run(reader, "import shop; shop.main('reader')", env).split() == ["writer", joined, "True", columns]
+
+
+@pytest.mark.parametrize("writer, reader", [*((release, PRESENT) for release in since(V0_10)), (PRESENT, LAST)])
+def test_partly_loaded_rows_are_hits_with_all_their_columns(writer, reader, recorded, run, peer_env, redis, tmp_path):
+    (tmp_path / "shop.py").write_text(SHOP)
+    env = peer_env(PYTHONPATH=tmp_path, ENABLE_PEERS="false", REDIS_URL=redis.url, PEER_TIMEOUT=5)
+    recorded(lambda: run(writer, "import shop; shop.show_partial()", env))
+    reads = "import copy, shop; row = shop.partial(); print(copy.copy(row).name, row.name)"
+    assert run(reader, reads, env).split() == ["secret", "secret"]
 
 
 @pytest.mark.parametrize("writer", [V0_9])

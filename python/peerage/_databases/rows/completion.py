@@ -13,18 +13,20 @@ from sqlalchemy.orm.base import ATTR_WAS_SET
 from sqlalchemy.util import concurrency
 
 from ..._base.interruptions import ignoring
+from ..._base.moved import portable
 from . import notes
 from .lost_columns import lacking_columns
 
 BATCH_ROWS = 500
 
 
+@portable
 def load_stored(name: str, value: object, state: Any, _passive: object) -> object:
-    """Give the row of a hit a column at its first read. Stored pickles name this function, so it can't move.
+    """Give the row of a hit a column at its first read. Stored pickles name this function.
 
     A `copy.copy` of the row shares its state, so the reader's `__dict__` is known only to SQLAlchemy's calling frame.
     Returning the value would make SQLAlchemy drop this loader, and the next copy would read None."""
-    attributes = sys._getframe(2).f_locals.get("dict_", state.dict)
+    attributes = sys._getframe(3).f_locals.get("dict_", state.dict)  # one of the frames between is that of `portable`
     attributes[name] = value
     if attributes is state.dict:
         if notes.is_cached(state, name):
