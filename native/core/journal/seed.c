@@ -8,7 +8,7 @@
 #include "core/journal/journal_state.h"
 
 /* Record the entries since `since_ms` that this node owns, and sync them. Returns false if the members have changed,
- * or there is no room yet. */
+ * there is no room yet, or recording is off. It can be off in a new lineage, until the watch lane ends its look. */
 static bool seed(struct journal *j, struct port *port, struct scan *s, uint64_t since_ms)
 {
     struct export_cursor cursor = {0};
@@ -16,10 +16,11 @@ static bool seed(struct journal *j, struct port *port, struct scan *s, uint64_t 
 
     for (bool goes_on = keeps_rule(j, JOURNAL_RULE_SEED); goes_on;) {
         lock(port);
-        bool is_same = wal_status(j->replication)->changes == changes && !j->is_interrupted && !j->fault;
-        goes_on = is_same && wal_seed(j->replication, &cursor, since_ms, port->now_ms);
+        bool may_record = wal_status(j->replication)->changes == changes && !j->is_interrupted && !j->fault;
+        may_record &= wal_is_recording(j->replication);
+        goes_on = may_record && wal_seed(j->replication, &cursor, since_ms, port->now_ms);
         unlock(port);
-        if (!is_same || !append_all(j, port))
+        if (!may_record || !append_all(j, port))
             return false;
         maintenance_sync_if_due(j, port);
     }
