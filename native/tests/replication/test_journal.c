@@ -41,6 +41,20 @@ static void the_promises_hold_in_rare_schedules_of_containers(void **state)
         assert_true(write_chaos(seeds[i], 1, &options));
 }
 
+/* After a full disk, a node's maintenance lane sees the new lineage before its watch lane has turned recording on. */
+static void a_journal_is_whole_only_if_each_owner_has_recorded_its_entries(void **state)
+{
+    (void)state;
+    assert_true(write_chaos(50, 1, &(struct write_options){.fault = "full-disk", .explains = true, .out = stdout}));
+}
+
+/* A worker tells a joining one of its invalidation in a SYNC, and dies before its append. Then all workers crash. */
+static void an_invalidation_that_readers_have_seen_outlasts_its_caller(void **state)
+{
+    (void)state;
+    assert_true(write_chaos(100, 1, &(struct write_options){.fault = "overlap", .explains = true, .out = stdout}));
+}
+
 static void without_any_one_rule_a_promise_breaks(void **state)
 {
     static const struct {
@@ -71,6 +85,8 @@ int main(void)
         cmocka_unit_test(the_promises_hold_under_every_fault),
         cmocka_unit_test(the_promises_hold_in_containers),
         cmocka_unit_test(the_promises_hold_in_rare_schedules_of_containers),
+        cmocka_unit_test(a_journal_is_whole_only_if_each_owner_has_recorded_its_entries),
+        cmocka_unit_test(an_invalidation_that_readers_have_seen_outlasts_its_caller),
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
     };
 
