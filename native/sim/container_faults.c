@@ -90,12 +90,26 @@ static void unreachable(struct write_run *r, struct fault_period *p)
     history_add(&r->keys[key], &delete);
 }
 
+/* Release the unconfirmed writes that these nodes have ended since `since_ms` from their promises. A process that exits
+ * while it is apart loses its writes (docs/operate/deploy.md). */
+static void undo_unconfirmed(struct write_run *r, uint32_t nodes, uint64_t since_ms)
+{
+    FLEET_EACH(key, RUN_ALL_KEYS) {
+        for (struct op *op = r->keys[key].ops; op < r->keys[key].ops + r->keys[key].count; op++) {
+            if (nodes >> op->node & 1 && op->end_ms >= since_ms && !op->confirmed && !op->undone_ms)
+                op->undone_ms = fleet_now_ms(r->fleet);
+        }
+    }
+}
+
 /* Check that exactly one container uses the directory, while the other is apart. Then end one of them. */
 static void expect_one_side(struct write_run *r, struct fault_period *p, uint32_t container)
 {
     uint32_t apart = 0;
+    uint64_t together_ms = 0;
 
     for (uint32_t ms = 0; ms < APART_MS_MAX && apart != container && apart != (r->workers & ~container); ms += 500) {
+        together_ms = apart ? together_ms : fleet_now_ms(r->fleet);
         clients_work(r, 500);
         apart = fleet_with_access(r->fleet, ACCESS_APART);
     }
@@ -104,6 +118,7 @@ static void expect_one_side(struct write_run *r, struct fault_period *p, uint32_
         run_fail(r, 0, "not exactly one container uses the directory");
     else if (p->level < LEVEL_SPLIT || run_below(r, 2))
         end(r, p, run_below(r, 2) ? apart : r->workers & ~apart);
+    undo_unconfirmed(r, apart & ~running(r), together_ms);
     clients_work(r, 2000);
 }
 

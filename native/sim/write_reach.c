@@ -25,6 +25,13 @@ static void note_pair(struct key_reach *reach, uint32_t nodes, uint64_t at_ms)
     *oldest = (struct replica_pair){nodes, nodes, at_ms};
 }
 
+/* Return whether a guest runs a cached function, because the only worker stalls before it has recovered the key from the
+ * journal. GUARANTEES: "a guest runs while the only worker stalls" */
+static bool may_load_at_guest(const struct write_run *r, unsigned key, uint32_t stalled)
+{
+    return r->keys[key].is_function && running(r) && !(running(r) & ~stalled) && fleet_running(r->fleet) & r->guest;
+}
+
 static bool is_out_of_reach(const struct write_run *r, const struct replica_pair *pair, uint32_t stalled)
 {
     if (!pair->alive || pair->alive & ~stalled)
@@ -52,7 +59,7 @@ void reach_follow(struct write_run *r)
             pair->alive &= fleet_running(r->fleet);
             if (pair->needed_ms + RUN_REPAIR_MS < r->reach.followed_ms || reach->is_parted)
                 continue;
-            reach->is_parted = is_out_of_reach(r, pair, stalled);
+            reach->is_parted = is_out_of_reach(r, pair, stalled) || may_load_at_guest(r, key, stalled);
             if (reach->is_parted)
                 history_weaken(&r->keys[key], LEVEL_SPLIT, r->reach.followed_ms);
             if (stalled)        /* no repair can end during a stall, so the pair is still needed */
