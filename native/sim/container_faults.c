@@ -90,7 +90,7 @@ static void unreachable(struct write_run *r, struct fault_period *p)
     history_add(&r->keys[key], &delete);
 }
 
-/* Release the unconfirmed writes that these nodes have ended since `since_ms` from their promises. A process that exits
+/* Note that the unconfirmed writes which these nodes have finished since `since_ms` may be lost. A process that exits
  * while it is apart loses its writes (docs/operate/deploy.md). */
 static void undo_unconfirmed(struct write_run *r, uint32_t nodes, uint64_t since_ms)
 {

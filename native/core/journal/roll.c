@@ -110,7 +110,8 @@ static bool has_unheard_worker(const struct scan *s)
     return false;
 }
 
-/* Return whether each host on the roll has a worker here, or may be that of a worker that has yet to check its files. */
+/* Return whether each host on the roll has a worker among the members. A worker that has not reported its lineage yet
+ * may belong to any host. */
 static bool may_all_be_back(const struct scan *s)
 {
     bool are_all_back = true;

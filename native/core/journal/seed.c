@@ -8,7 +8,7 @@
 #include "core/journal/journal_state.h"
 
 /* Record the entries since `since_ms` that this node owns, and sync them. Returns false if the members have changed,
- * there is no room yet, or recording is off. It can be off in a new lineage, until the watch lane ends its look. */
+ * there is no room yet, or recording is off. In a new lineage, the watch lane may not have turned recording on yet. */
 static bool seed(struct journal *j, struct port *port, struct scan *s, uint64_t since_ms)
 {
     struct export_cursor cursor = {0};

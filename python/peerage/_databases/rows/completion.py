@@ -26,7 +26,7 @@ def load_stored(name: str, value: object, state: Any, _passive: object) -> objec
 
     A `copy.copy` of the row shares its state, so the reader's `__dict__` is known only to SQLAlchemy's calling frame.
     Returning the value would make SQLAlchemy drop this loader, and the next copy would read None."""
-    attributes = sys._getframe(3).f_locals.get("dict_", state.dict)  # one of the frames between is that of `portable`
+    attributes = sys._getframe(3).f_locals.get("dict_", state.dict)  # the wrapper of `portable` adds one frame
     attributes[name] = value
     if attributes is state.dict:
         if notes.is_cached(state, name):
