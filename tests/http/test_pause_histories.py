@@ -65,6 +65,13 @@ class Expected:
         self.rests_until_s[group] = self.now_s + REST_S
 
 
+def await_counts(nodes):
+    """No failure waits until the other workers have its count. But a grant arrives after all earlier counts."""
+    for node in nodes:
+        with node.throttle("counts", concurrency=1):
+            pass
+
+
 def run_history(site, draw):
     """Return how many requests were refused."""
     server = site.upstream(lambda visit: RESPONSES[visit.headers["Kind"]])
@@ -91,6 +98,8 @@ def run_history(site, draw):
         assert is_sent == expected.is_sent(group, user, path), (path, model, user, vars(expected))
         if is_sent:
             expected.note(group, user, path, kind)
+        if is_sent and expected.failures[group]:
+            await_counts(site.nodes)
         refused += not is_sent
     return refused
 
