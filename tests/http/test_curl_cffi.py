@@ -1,6 +1,8 @@
 """`upstream` covers the sessions of curl_cffi, whose requests libcurl sends. test_no_harm_seeded.py tests them too."""
 
+import asyncio
 import gzip
+import io
 import json
 import shutil
 import threading
@@ -141,6 +143,85 @@ def test_a_streamed_write_invalidates(process):
     assert caller.get(server.url + "/items").text == before
     caller.request("PUT", server.url + "/items/1", data=b"new", content_callback=len)
     assert server.count("PUT") == 1 and caller.get(server.url + "/items").text != before
+
+
+def test_a_write_with_stream_invalidates_at_its_first_part_and_at_its_end(process):
+    gate = threading.Event()
+
+    def answer(visit):
+        if visit.command == "GET":
+            return counting(visit)
+        visit.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\na")
+        gate.wait(DEADLINE_S)
+        visit.wfile.write(b"b")
+        return None
+
+    process.callback(gate.set)
+    server = process.named(answer)
+    writer, reader = process.caller(), process.caller()
+
+    def read_twice():
+        (text,) = {reader.get(server.url + "/items").text for _ in range(2)}
+        return text
+
+    before = read_twice()
+    response = writer.request("PUT", server.url + "/items/1", data=b"new", stream=True)
+    meanwhile = read_twice()
+    gate.set()
+    assert (process.wait(response.acontent()) if process.is_async else b"".join(response.iter_content())) == b"ab"
+    assert len({before, meanwhile, read_twice()}) == 3
+
+
+@pytest.mark.parametrize("cycles", range(1, 6))
+def test_a_streamed_write_can_be_cancelled_at_any_moment(nodes, cycles):
+    if not hasattr(curl_cffi.requests.Response, "_set_stream"):
+        pytest.skip("this version of curl_cffi does not abort the stream of a cancelled request")
+    gate = threading.Event()
+
+    def answer(visit):
+        if visit.command == "POST":
+            gate.wait(2 * DEADLINE_S)
+        return 200, {}, visit.command
+
+    async def cancel_early(session, url):
+        writing = asyncio.ensure_future(session.post(url, data=b"new", stream=True))
+        for _ in range(cycles):
+            await asyncio.sleep(0)
+        writing.cancel()
+        await asyncio.wait([writing], timeout=DEADLINE_S / 2)
+        return writing.cancelled()
+
+    with CurlProcess("curl_cffi-async", nodes) as process:
+        server = process.named(answer)
+        caller = process.caller(max_clients=1, timeout=None)
+        process.callback(gate.set)
+        assert process.wait(cancel_early(caller.raw, server.url))
+        assert caller.get(server.url).text == "GET"
+
+
+@pytest.mark.parametrize("method", [b"GET", b"POST"])
+def test_a_handle_that_is_removed_at_once_sends_nothing_and_can_be_added_again(nodes, method):
+    async def add_twice(url):
+        multi, handle = curl_cffi.AsyncCurl(), curl_cffi.Curl()
+        futures = []
+        for path in "/removed", "/kept":
+            if futures:
+                multi.remove_handle(handle)
+            handle.reset()
+            handle.setopt(Option.COOKIELIST, b"ALL")
+            handle.setopt(Option.URL, url + path)
+            handle.setopt(Option.CUSTOMREQUEST, method)
+            handle.setopt(Option.HEADERDATA, io.BytesIO())
+            handle.setopt(Option.WRITEDATA, io.BytesIO())
+            futures.append(multi.add_handle(handle))
+        await asyncio.wait(futures)
+        await multi.close()
+        return futures[0].cancelled(), futures[1].exception()
+
+    with CurlProcess("curl_cffi-async", nodes) as process:
+        server = process.named(counting)
+        assert process.wait(add_twice(server.url)) == (True, None)
+        assert [path for _, path, *_ in server.visits] == ["/kept"]
 
 
 def test_a_redirect_is_not_stored_and_our_conditions_never_reach_the_caller(process):

@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 import math
 from collections.abc import Awaitable, Callable
-from typing import Any, NamedTuple
+from typing import Any
 from urllib.parse import urljoin
 
 from ..._adapters.http.headers import Headers, value_of
@@ -26,6 +26,7 @@ from .._model.calls import READ_TIMEOUT, Call, Errors, Fault, Head, Reply
 from .._model.content_codings import OF_ENCODED_BODY
 from .._model.routes import Route
 from .curl_handles import record_handles, record_of
+from .curl_streams import StreamedWrite, hook_sync_streams
 from .curl_transfers import Transfer
 
 # These are the codes of the libcurl errors that the upstream or the network causes.
@@ -52,7 +53,7 @@ def hook(module: Any, patch: Changes) -> None:
     makers: Any = {name: lambda _, text, code=code: module.CurlError(text, code) for code, name in _ERRORS.items()}
     errors = _Errors((module.CurlError,), (), (), makers)
 
-    def call_of(curl: Any, owner: Any) -> _Call | _StreamedWrite | None:
+    def call_of(curl: Any, owner: Any) -> _Call | StreamedWrite | None:
         record = record_of(curl)
         if record.hidden_by or getattr(curl, "_share", None):
             record_of(owner).hidden_by = record.hidden_by or "the option SHARE"
@@ -66,7 +67,7 @@ def hook(module: Any, patch: Changes) -> None:
         cover = _registry.cover_of(*split_url(transfer.url))
         if cover and transfer.is_buffered:
             return _Call((module, errors, clean), curl, owner, transfer, cover)
-        return cover and _StreamedWrite(transfer.url, cover, is_async=owner is not curl)
+        return cover and StreamedWrite(transfer.url, cover, is_async=owner is not curl)
 
     def performing(original: Callable[..., Any]) -> Callable[..., Any]:
         def perform(curl: Any, *arguments: Any, **options: Any) -> Any:
@@ -91,38 +92,39 @@ def hook(module: Any, patch: Changes) -> None:
                 return original(multi, curl)
 
             async def run() -> None:
+                record.task = task
                 try:
                     if multi._curlm is not None:
                         await original(multi, curl)
                 finally:
-                    if multi._curlm is not None:  # a cancelled transfer must end before its slots are freed
-                        multi.remove_handle(curl)
+                    if multi._curlm is not None and record.task is task:  # otherwise the handle may be in use again
+                        record.task = None
+                        multi.remove_handle(curl)  # a cancelled transfer must end before its slots are freed
                 if multi._curlm is None:  # `close` ends each transfer as if it were whole
                     raise module.CurlError("the session was closed during the request", _ABORTED)
 
-            return multi.loop.create_task(call.respond(run))
+            record = record_of(curl)
+            task = record.task = multi.loop.create_task(call.respond(run))
+            return task
 
         return functools.wraps(original)(add_handle)
+
+    def removing(original: Callable[..., Any]) -> Callable[..., Any]:
+        def remove_handle(multi: Any, curl: Any) -> Any:
+            """Cancel our task, as the library cancels its own future. The task may not have added the handle yet."""
+            record = record_of(curl)
+            if record.task is not None:
+                record.task.cancel()
+                record.task = None
+            return original(multi, curl)
+
+        return functools.wraps(original)(remove_handle)
 
     record_handles(module, patch)
     patch.wrap(module.Curl, "perform", performing)
     patch.wrap(module.AsyncCurl, "add_handle", adding, takes=["curl"])
-
-
-class _StreamedWrite(NamedTuple):
-    """A write whose response goes to a callback. It passes untouched, but invalidates its path."""
-
-    url: str
-    cover: Cover
-    is_async: bool
-
-    async def respond(self, run: Callable[[], Awaitable[None]]) -> None:
-        """Invalidate before the transfer too, because the caller gets the response's headers before its end."""
-        await self.cover.invalidate(self.url, with_parents=True, is_async=self.is_async)
-        try:
-            await run()
-        finally:
-            await self.cover.invalidate(self.url, with_parents=True, is_async=self.is_async)
+    patch.wrap(module.AsyncCurl, "remove_handle", removing, takes=["curl"])
+    hook_sync_streams(patch, lambda curl: call_of(curl, curl))
 
 
 class _Received(Body):

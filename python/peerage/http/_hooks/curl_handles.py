@@ -34,6 +34,8 @@ class Record:
 
     hidden_by = ""  # the reason why the handle is permanently uncached
     thread = 0  # the id of the thread that has set the URL
+    task: Any = None  # what `add_handle` has returned in place of the library's future, until the transfer ends
+    write: Any = None  # the `StreamedWrite` of a sync stream
 
     def __init__(self) -> None:
         self.files: dict[object, object] = {}  # each file's first digest; an open connection may still use it
