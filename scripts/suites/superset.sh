@@ -7,7 +7,8 @@ set -euo pipefail
 root=$PWD
 cd "$WORK"
 # Superset allows Flask-Caching 2.5, but its own backend does not start with it. It does not declare the last two.
-"$PYTHON" -m pip install apache-superset 'flask-caching<2.5' cachetools rich
+# With Flask-SQLAlchemy 3, its SQL Lab locks itself out of SQLite, even without peerage. Version 2 needs Flask 2.
+"$PYTHON" -m pip install apache-superset 'flask-caching<2.5' 'flask-sqlalchemy<3' 'flask<3' cachetools rich
 
 cat >superset_config.py <<'SETTINGS'
 import os
