@@ -254,12 +254,12 @@ def test_a_waiter_with_time_left_does_not_share_the_timeout_of_a_shortened_fetch
     release = threading.Event()
     site.callback(release.set)
     upstream = site.upstream(
-        lambda visit: (200, FRESH, "x") if upstream.count() > 2 else release.wait(DEADLINE_S) and None
+        lambda visit: (200, FRESH, "x") if visit.headers["X-Request-Id"] == "2" else release.wait(DEADLINE_S) and None
     )
     futures = []
-    for client, delay_s in [(site.client(), delay_s) for delay_s in (1.4, 0.5, 0)]:
-        futures.append(begin(client.get, upstream.url, timeout=2))
-        time.sleep(delay_s)
+    for number, client in enumerate([site.client() for _ in range(3)]):
+        futures.append(begin(client.get, upstream.url, headers={"X-Request-Id": str(number)}, timeout=3))
+        time.sleep(1.3)
     got = [future.result() for future in futures]
     assert isinstance(got[0], site.module.ReadTimeout) and got[2].text == "x"
 
