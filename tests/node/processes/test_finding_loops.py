@@ -30,3 +30,19 @@ def test_a_loop_that_another_thread_is_constructing_does_not_run():
     finally:
         may_end.release()
         thread.join()
+
+
+@pytest.mark.filterwarnings("error")
+def test_the_search_reads_no_deprecated_property_of_aiohttp():
+    aiohttp = pytest.importorskip("aiohttp")
+
+    async def search_during_a_request():
+        async def search(_request, _handler):
+            raise LookupError(running_loops())
+
+        async with aiohttp.ClientSession(middlewares=[search]) as session:
+            with pytest.raises(LookupError) as ended:
+                await session.get("http://127.0.0.1:9/")
+        assert asyncio.get_running_loop() in ended.value.args[0]
+
+    asyncio.run(search_during_a_request())
