@@ -301,12 +301,23 @@ def test_an_abandoned_transfer_frees_its_slot_and_stores_nothing(nodes, end):
 
 
 def test_streams_and_bare_handles_pass_untouched_and_shield_takes_no_session(nodes):
+    gate = threading.Event()
+
+    def answer(visit):
+        if visit.number != 2:
+            return counting(visit)
+        visit.wfile.write(b"HTTP/1.1 200 OK\r\nCache-Control: max-age=600\r\nContent-Length: 2\r\n\r\n2")
+        gate.wait(DEADLINE_S)  # curl_cffi 0.7.4 hangs if a stream ends before its request has returned
+        visit.wfile.write(b"!")
+        return None
+
     with CurlProcess("curl_cffi", nodes) as process:
-        server = process.named(counting)
+        server = process.named(answer)
         caller = process.caller()
         caller.get(server.url)
         stream = caller.get(server.url, stream=True)
-        assert b"".join(stream.iter_content()) == b"2" and "Cache-Status" not in stream.headers
+        gate.set()
+        assert b"".join(stream.iter_content()) == b"2!" and "Cache-Status" not in stream.headers
         parts = []
         caller.get(server.url, content_callback=lambda part: parts.append(part) or len(part))
         handle = curl_cffi.Curl()
