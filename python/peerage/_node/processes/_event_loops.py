@@ -29,10 +29,10 @@ def running_loops() -> set[asyncio.AbstractEventLoop]:
 
 def loop_of(frame: FrameType) -> asyncio.AbstractEventLoop | None:
     """Return the running event loop that a frame holds under one of the usual names."""
-    for names in LOOP_NAMES if package_of(frame) in RUNNERS else [("loop",)]:
-        if names[1:] and isinstance(getattr(type(local(frame, names[0])), names[1], None), property):
+    for variable, *attributes in LOOP_NAMES if package_of(frame) in RUNNERS else [("loop",)]:
+        if attributes and isinstance(getattr(type(local(frame, variable)), attributes[0], None), property):
             continue  # a property runs the library's code, and those of aiohttp warn that they are deprecated
-        found = local(frame, *names)
+        found = local(frame, variable, *attributes)
         with contextlib.suppress(AttributeError):  # a loop that another thread is still constructing lacks attributes
             if isinstance(found, asyncio.AbstractEventLoop) and found.is_running():
                 return found
