@@ -66,7 +66,7 @@ class Expected:
 
 
 def await_counts(nodes):
-    """No failure waits until the other workers have its count. But a grant arrives after all earlier counts."""
+    """Wait until each node has the latest counts of failures. The decider sends them ahead of any later grant."""
     for node in nodes:
         with node.throttle("counts", concurrency=1):
             pass

@@ -129,12 +129,13 @@ def test_the_monitors_show_each_pause_once_and_no_path(crawler, caplog):
 
 
 @pytest.mark.parametrize("limit", [WAIT, SPENT | {"X-RateLimit-Resource": "core"}])
-def test_the_statistics_and_the_log_count_a_widened_pause_once(caplog, limit):
+@pytest.mark.parametrize("library", ["httpx", "httpx-async"])
+def test_the_statistics_and_the_log_count_a_widened_pause_once(caplog, library, limit):
     """The fleet is new, because earlier tests may have used up a node's rate of log lines."""
-    with peerage.testing.fleet(4, timeout=2) as nodes, Site("httpx", nodes) as site:
+    with peerage.testing.fleet(4, timeout=2) as nodes, Site(library, nodes) as site:
         assert Crawler(site).crawl(limit) == 4
         until(lambda: "now covers all routes" in caplog.text and nodes[0].stats()["throttles_pauses"] == 1)
-    assert caplog.text.count(" is paused for ") == 1
+        assert caplog.text.count(" is paused for ") == 1
 
 
 @pytest.mark.parametrize(

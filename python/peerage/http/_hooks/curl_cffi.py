@@ -92,12 +92,12 @@ def hook(module: Any, patch: Changes) -> None:
                 return original(multi, curl)
 
             async def run() -> None:
-                record.task = task
+                record.task = task  # a request may need a second transfer, and the first one has cleared this
                 try:
                     if multi._curlm is not None:
                         await original(multi, curl)
                 finally:
-                    if multi._curlm is not None and record.task is task:  # otherwise the handle may be in use again
+                    if multi._curlm is not None and record.task is task:  # a removed handle may be in use again
                         record.task = None
                         multi.remove_handle(curl)  # a cancelled transfer must end before its slots are freed
                 if multi._curlm is None:  # `close` ends each transfer as if it were whole

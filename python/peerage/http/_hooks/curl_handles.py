@@ -34,7 +34,7 @@ class Record:
 
     hidden_by = ""  # the reason why the handle is permanently uncached
     thread = 0  # the id of the thread that has set the URL
-    task: Any = None  # what `add_handle` has returned in place of the library's future, until the transfer ends
+    task: Any = None  # our task for the handle's unfinished async transfer; `remove_handle` cancels it
     write: Any = None  # the `StreamedWrite` of a sync stream
 
     def __init__(self) -> None:

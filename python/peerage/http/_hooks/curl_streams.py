@@ -14,6 +14,8 @@ from .curl_handles import record_of
 
 
 class StreamedWrite(NamedTuple):
+    """A write whose response goes to a stream or a callback."""
+
     url: str
     cover: Cover
     is_async: bool
